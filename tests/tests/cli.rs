@@ -9,6 +9,7 @@ mod contexts;
 mod diagnostics;
 mod folders;
 mod full_export;
+mod names;
 mod patterns;
 mod plans;
 mod schedules;

@@ -138,6 +138,21 @@ impl Fields {
         self.put(name, &Secret { value: value.to_owned() });
     }
 
+    /// Calls `visit` for each text that is set, also in nested messages, with the full name of its field.
+    pub fn visit_texts(&mut self, visit: &mut dyn FnMut(&str, &mut String)) {
+        fn walk(name: &str, value: &mut Value, visit: &mut dyn FnMut(&str, &mut String)) {
+            match value {
+                Value::String(text) => visit(name, text),
+                Value::List(items) => items.iter_mut().for_each(|item| walk(name, item, visit)),
+                Value::Message(it) => it.fields_mut().for_each(|(field, value)| walk(field.full_name(), value, visit)),
+                _ => {}
+            }
+        }
+        for (field, value) in self.0.iter_mut().flat_map(DynamicMessage::fields_mut) {
+            walk(field.full_name(), value, visit);
+        }
+    }
+
     fn set(&mut self, name: &str, value: Value) {
         let (Some(field), Some(message)) = (self.field(name), &mut self.0) else { return };
         // Ignore a value of the wrong type.

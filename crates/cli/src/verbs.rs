@@ -51,6 +51,7 @@ pub mod log_group;
 pub mod log_policy;
 pub mod login;
 pub mod metric;
+mod names;
 pub mod node;
 pub mod oidc_provider;
 pub mod org;

@@ -211,6 +211,7 @@ impl Handlers {
                 user_id: caller.id().to_owned(),
                 identity,
                 problem: String::new(),
+                region: Services::cluster(&self.services.view_store.current())?.scope.region().to_owned(),
             },
             Err(unknown) => GetCallerIdentityResponse {
                 identity,

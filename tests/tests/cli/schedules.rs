@@ -4,8 +4,10 @@ use std::fs;
 
 use bascule_api::v1::{CreateScheduleRequest, ScheduleTarget};
 use bascule_model::limits::SCHEDULE_INPUT_LIMIT_BYTES;
+use bascule_model::time::Millis;
 use bascule_statemachine::control::limits::SCHEDULES_DELETED_LIMIT_BYTES;
 use bascule_tests::Outcome;
+use bascule_tests::chance::now_ms;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::schedules::{once, role};
@@ -116,4 +118,41 @@ async fn folders_hold_schedules_and_leave_other_one_time_schedules_alone() -> Ou
             (&format!("plan {out} --prune"), 0, "nothing to do"),
         ],
     )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn dates_are_local_and_a_schedule_that_cannot_work_is_refused() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let (terminal, role_arn) = (terminal(&daemon)?, role(&daemon, "run", "*").await?);
+    let create = |name: &str, more: &str| {
+        let line = format!("schedule create {name} --target-arn {QUEUE} --role-arn {role_arn} {more} --expression");
+        terminal.run_words(&line.split(' ').chain(["rate(1 DAY)"]).collect::<Vec<_>>(), "")
+    };
+    assert_eq!(create("s", "--time-zone America/Los_Angeles --start 2100-03-01")?.code, Some(0));
+    assert_eq!(answer(&terminal, "schedule describe s", 0)?["NextRuns"][0], "2100-03-01T08:00:00Z");
+    check(
+        &terminal,
+        &[
+            ("schedule update s --end 2100-04-01T12:00", 0, "changed"),
+            ("schedule describe s", 0, "2100-04-01T19:00:00Z"),
+            ("schedule update s --time-zone UTC+05:30 --start 2100-03-01", 0, "changed"),
+            ("schedule describe s", 0, "2100-02-28T18:30:00Z"),
+            ("schedule update s --start tomorrow", 2, "expected a date"),
+            ("schedule update s --start 2100-03-01 --time-zone Mars", 2, "IANA"),
+            ("schedule update s --start= --end 2020-01-01", 3, "would never run"),
+            ("schedule update s --start= --end 2020-01-01 --state disabled", 0, "changed"),
+            ("schedule update s --state enabled", 3, "would never run"),
+            (
+                "schedule update s --target-arn arn:aws:lambda:us-east-1:000000000000:function:f --input a",
+                3,
+                "only JSON",
+            ),
+        ],
+    )?;
+
+    // A new cluster would refuse a schedule that has ended, so an export leaves it out.
+    let (folder, end) = (terminal.path("exported"), Millis(now_ms() + 3_600_000));
+    assert_eq!(create("ended", &format!("--end {end}"))?.code, Some(0));
+    let (export, plan) = (format!("export {}", folder.display()), format!("plan {} --prune", folder.display()));
+    check(&terminal, &[(&export, 0, "schedules: 1"), (&plan, 0, "nothing to do")])
 }

@@ -269,7 +269,9 @@ type GetCallerIdentityResponse struct {
 	Identity string `protobuf:"bytes,4,opt,name=identity,proto3" json:"identity,omitempty"`
 	// Why all other calls are denied: no user has the certificate's identity, the account is closed, the session's role
 	// was deleted, or the session was revoked. Otherwise empty.
-	Problem       string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	Problem string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	// The cluster's region. Empty if `problem` is set, and before release 0.4.0.
+	Region        string `protobuf:"bytes,6,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -339,6 +341,13 @@ func (x *GetCallerIdentityResponse) GetProblem() string {
 	return ""
 }
 
+func (x *GetCallerIdentityResponse) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
 var File_bascule_iam_v1_sessions_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_sessions_proto_rawDesc = "" +
@@ -365,13 +374,14 @@ const file_bascule_iam_v1_sessions_proto_rawDesc = "" +
 	"\x1apacked_policy_size_percent\x18\x05 \x01(\rR\x17packedPolicySizePercent\x12)\n" +
 	"\rsession_token\x18\x01 \x01(\tB\x04\xe0\xc1\x18\x01R\fsessionToken\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\"\x1a\n" +
-	"\x18GetCallerIdentityRequest\"\x96\x01\n" +
+	"\x18GetCallerIdentityRequest\"\xae\x01\n" +
 	"\x19GetCallerIdentityResponse\x12\x18\n" +
 	"\aaccount\x18\x01 \x01(\tR\aaccount\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x17\n" +
 	"\auser_id\x18\x03 \x01(\tR\x06userId\x12\x1a\n" +
 	"\bidentity\x18\x04 \x01(\tR\bidentity\x12\x18\n" +
-	"\aproblem\x18\x05 \x01(\tR\aproblem2\xc9\x01\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\x12\x16\n" +
+	"\x06region\x18\x06 \x01(\tR\x06region2\xc9\x01\n" +
 	"\bSessions\x12S\n" +
 	"\n" +
 	"AssumeRole\x12!.bascule.iam.v1.AssumeRoleRequest\x1a\".bascule.iam.v1.AssumeRoleResponse\x12h\n" +

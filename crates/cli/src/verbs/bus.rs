@@ -17,7 +17,7 @@ use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::{commands, one, report};
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names, written_resource};
 
 pub mod permission;
 pub mod policy;
@@ -214,7 +214,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = client.write(request).await?;
+    let response = client.write(names::expanded(&client, &request).await?).await?;
     confirm_protections(wanted, &create.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
@@ -242,7 +242,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let response = client.write(request).await?;
+    let response = client.write(names::expanded(&client, &request).await?).await?;
     confirm_protections(wanted, &update.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;

@@ -14,7 +14,7 @@ use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{self, Column, CommandOutput, OutputBlock};
 use bascule_plan::resource_type::{ResourceType, warning};
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, names};
 
 pub mod flags;
 mod macros;
@@ -49,11 +49,12 @@ fn record(message: &Fields) -> Record {
 pub async fn create(
     kind: &ResourceType,
     command: &str,
-    request: Fields,
+    mut request: Fields,
     writing: &WriteArgs,
     ctx: &CliContext,
 ) -> Result<Reply, Error> {
     let client = ctx.connector.connect().await?;
+    names::expand(&client, &mut request).await?;
     let operation = &kind.operations.create;
     let response = operation.write(&client, &request, writing).await?;
     let resource = written(operation, &response, writing)?;
@@ -89,11 +90,12 @@ pub async fn change(
     kind: &ResourceType,
     operation: &Operation,
     done: &str,
-    request: Fields,
+    mut request: Fields,
     writing: &WriteArgs,
     ctx: &CliContext,
 ) -> Result<Reply, Error> {
     let client = ctx.connector.connect().await?;
+    names::expand(&client, &mut request).await?;
     let response = operation.write(&client, &request, writing).await?;
     let resource = written(operation, &response, writing)?;
     let text = change_message(writing, kind.noun, &kind.name_in(&request), done);
@@ -137,13 +139,14 @@ pub async fn describe(
 /// Fails if an API call fails.
 pub async fn list(
     kind: &ResourceType,
-    request: Fields,
+    mut request: Fields,
     columns: &[Column],
     wide: &[Column],
     reading: ReadArgs,
     ctx: &CliContext,
 ) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
+    names::expand(&client, &mut request).await?;
     let all = kind.operations.list.list(&client, &request, reading.allow_stale).await?;
     let (records, none) = (all.iter().map(record).collect(), format!("no {}", kind.plural));
     Ok(CliOutcome::done(CommandOutput::list(kind.section(), records, columns, wide, &none)))

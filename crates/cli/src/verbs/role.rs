@@ -23,6 +23,7 @@ use crate::verbs::resource::{commands, report};
 use crate::verbs::role::trust::TrustArgs;
 
 pub mod assume;
+pub mod least;
 pub mod trust;
 
 commands! {

@@ -14,7 +14,7 @@ use bascule_cli_io::output::rule;
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::one;
 use crate::verbs::resource::{commands, report};
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_field};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names, required_field};
 
 commands! {
     ctx;
@@ -139,7 +139,7 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let response = client.write(request).await;
+    let response = client.write(names::expanded(&client, &request).await?).await;
     let response = response.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
     let json = Record::new().text("RuleArn", &response.rule_arn);
     Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)

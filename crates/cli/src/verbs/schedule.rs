@@ -9,15 +9,17 @@ use bascule_api::v1::{
     ActionAfterCompletion, CreateScheduleRequest, FlexibleTimeWindow, ListSchedulesRequest, ScheduleState,
 };
 use bascule_cli_io::error::Error;
-use bascule_cli_io::inputs::time;
-use bascule_cli_io::output::Column;
+use bascule_cli_io::output::{Column, OutputBlock};
+use bascule_model::cause::Cause;
+use bascule_model::schedule::timetable::local_time;
 use bascule_model::time::Millis;
 use bascule_plan::catalog::schedules::SCHEDULE;
 use bascule_plan::current::generic::describe;
 
 use crate::verbs::resource::flags::{document, one_of};
 use crate::verbs::resource::{self, set_field};
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
+use crate::verbs::role::least::Purpose;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, names};
 
 const COLUMNS: [Column; 5] = [
     ("GROUP", "GroupName"),
@@ -34,7 +36,7 @@ pub enum Verb {
     /// Create a schedule
     #[command(mut_arg("expression", |it| it.required(true)))]
     #[command(mut_arg("target_arn", |it| it.required(true)))]
-    #[command(mut_arg("role_arn", |it| it.required(true)))]
+    #[command(mut_arg("role_arn", |it| it.required_unless_present("create_role")))]
     Create(Box<Change>),
     /// List the account's schedules
     List(List),
@@ -63,7 +65,7 @@ impl Named {
     }
 }
 
-const SETTINGS: [&str; 18] = [
+const SETTINGS: [&str; 19] = [
     "expression",
     "time_zone",
     "start",
@@ -73,6 +75,7 @@ const SETTINGS: [&str; 18] = [
     "after_completion",
     "target_arn",
     "role_arn",
+    "create_role",
     "input",
     "source",
     "detail_type",
@@ -92,15 +95,15 @@ pub struct Change {
     /// When it is due: `at(2027-01-31T09:00:00)`, `rate(5 minutes)` or `cron(0 9 ? * MON-FRI *)`
     #[arg(long)]
     expression: Option<String>,
-    /// IANA time zone of the expression, such as `Europe/Berlin`; the default is UTC
+    /// Time zone of the expression and the dates, such as `Europe/Berlin` or `UTC+05:30`; the default is UTC
     #[arg(long, value_name = "ZONE")]
     time_zone: Option<String>,
-    /// A recurring schedule is not due before this time or date; empty for none
-    #[arg(long, value_name = "TIME", value_parser = time_or_none)]
-    start: Option<Millis>,
-    /// A recurring schedule is not due after this time or date; empty for none
-    #[arg(long, value_name = "TIME", value_parser = time_or_none)]
-    end: Option<Millis>,
+    /// A recurring schedule is not due before this time, or the start of this date; empty for none
+    #[arg(long, value_name = "TIME")]
+    start: Option<String>,
+    /// A recurring schedule is not due after this time, or the start of this date; empty for none
+    #[arg(long, value_name = "TIME")]
+    end: Option<String>,
     /// Spread runs over this many minutes after they are due, at most 1440; 0 for none
     #[arg(long, value_name = "MINUTES")]
     window_minutes: Option<u32>,
@@ -111,12 +114,15 @@ pub struct Change {
     #[arg(long, value_name = "ACTION", ignore_case = true,
         value_parser = one_of([("none", ActionAfterCompletion::None), ("delete", ActionAfterCompletion::Delete)]))]
     after_completion: Option<i32>,
-    /// What it invokes: a queue, a bus, an API destination, a function, ...
+    /// What it invokes: an ARN, a queue's name, `bus/NAME`, `destination/NAME` or `log-group/NAME`
     #[arg(long, value_name = "ARN")]
     target_arn: Option<String>,
     /// Role that invokes the target; it must trust scheduler.amazonaws.com
     #[arg(long, value_name = "ARN")]
     role_arn: Option<String>,
+    /// Create a role that lets only this schedule group invoke only this target, and use it
+    #[arg(long, conflicts_with_all = ["role_arn", "validate_only"])]
+    create_role: bool,
     /// What the target gets: text, `@FILE`, or `-` for stdin; empty for the standard event
     #[arg(long, value_name = "TEXT")]
     input: Option<String>,
@@ -189,9 +195,19 @@ fn states() -> ValueParser {
     one_of([("enabled", ScheduleState::Enabled), ("disabled", ScheduleState::Disabled)])
 }
 
-/// The API takes the time zero as none.
-fn time_or_none(text: &str) -> Result<Millis, String> {
-    if text.is_empty() { Ok(Millis(0)) } else { time::parse(text) }
+/// Reads a time with an offset, or else one in the schedule's zone. The API takes the time zero as none.
+fn time_or_none(flag: &'static str, text: &str, zone: &str) -> Result<Millis, Error> {
+    if text.is_empty() {
+        return Ok(Millis(0));
+    }
+    Millis::parse(text).or_else(|_| local_time(flag, text, zone)).map_err(|fault| {
+        let problem = match local_time(flag, text, "") {
+            Ok(_) => fault.to_string(),
+            Err(_) => "expected a date such as 2027-11-23, or a time such as 2027-11-23T09:30 or 2027-11-23T09:30:00Z"
+                .to_owned(),
+        };
+        Error::Argument { flag, problem }
+    })
 }
 
 /// Returns the definition `old` with the given flags.
@@ -199,8 +215,11 @@ fn changed(old: &Fields, args: Change, ctx: &mut CliContext) -> Result<(Fields, 
     let mut request: CreateScheduleRequest = old.converted();
     set_field!(request, ctx, args.expression, schedule_expression);
     set_field!(request, ctx, args.time_zone, schedule_expression_timezone);
-    set_field!(request, ctx, args.start.map(timestamp), start_date);
-    set_field!(request, ctx, args.end.map(timestamp), end_date);
+    let zone = &request.schedule_expression_timezone;
+    let date = |flag, text: Option<String>| text.map(|it| time_or_none(flag, &it, zone).map(timestamp)).transpose();
+    let (start, end) = (date("--start", args.start)?, date("--end", args.end)?);
+    set_field!(request, ctx, start, start_date);
+    set_field!(request, ctx, end, end_date);
     set_field!(request, ctx, args.state, state);
     set_field!(request, ctx, args.after_completion, action_after_completion);
     set_field!(request, ctx, args.description, description);
@@ -224,16 +243,43 @@ fn changed(old: &Fields, args: Change, ctx: &mut CliContext) -> Result<(Fields, 
     Ok((Fields::of(&request), args.writing))
 }
 
+/// Creates the schedule, or replaces `old`.
+async fn put(old: Option<Fields>, args: Change, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let (is_new, creates_role) = (old.is_none(), args.create_role);
+    let (request, writing) = changed(&old.unwrap_or_else(|| args.named.key()), args, ctx)?;
+    let ctx = &*ctx;
+    let send = async |request, writing: &WriteArgs| match is_new {
+        true => resource::create(&SCHEDULE, "schedule", request, writing, ctx).await.map(|reply| reply.outcome),
+        false => resource::update(&SCHEDULE, request, writing, ctx).await.map(|reply| reply.outcome),
+    };
+    if !creates_role {
+        return send(request, &writing).await;
+    }
+    let client = ctx.connector.connect().await?;
+    let mut request = names::expanded::<CreateScheduleRequest>(&client, &request.message()).await?;
+    let (scope, target) = (names::own_scope(&client).await?, request.target.clone().unwrap_or_default());
+    let source = &names::arn(&scope, "scheduler", &format!("schedule-group/{}", request.group_name));
+    let dead_letter_queue = target.dead_letter_config.as_ref().map_or("", |it| &it.arn);
+    let purpose = Purpose { service: "scheduler", source, target: &target.arn, dead_letter_queue };
+    request.target.get_or_insert_default().role_arn = purpose.role_arn(&scope);
+    // Mistakes must be found first. The role cannot be deleted again, since other schedules may use it by then.
+    let dry_run = send(Fields::of(&request), &WriteArgs { validate_only: true, ..writing.clone() }).await;
+    if let Some(error) = dry_run.err().filter(|error| error.cause() != Some(Cause::RoleNotAssumable)) {
+        return Err(error);
+    }
+    let role = purpose.create(&client, &scope).await?;
+    let mut outcome = send(Fields::of(&request), &writing).await?;
+    role.created.into_iter().for_each(|name| outcome.view.add(OutputBlock::Line(format!("role `{name}` created"))));
+    Ok(outcome)
+}
+
 /// Runs the subcommand.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
 pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     match verb {
-        Verb::Create(args) => {
-            let (request, writing) = changed(&args.named.key(), *args, ctx)?;
-            Ok(resource::create(&SCHEDULE, "schedule", request, &writing, ctx).await?.outcome)
-        }
+        Verb::Create(args) => put(None, *args, ctx).await,
         Verb::List(List { group, prefix, state, recurring, reading }) => {
             let request = ListSchedulesRequest {
                 group_name: group.unwrap_or_default(),
@@ -248,8 +294,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Update(args) => {
             // The API replaces the whole definition.
             let old = describe(&SCHEDULE, &args.named.key(), &ctx.connector.connect().await?).await?;
-            let (request, writing) = changed(&old, *args, ctx)?;
-            Ok(resource::update(&SCHEDULE, request, &writing, ctx).await?.outcome)
+            put(Some(old), *args, ctx).await
         }
         Verb::Delete(args) => resource::delete(&SCHEDULE, args.named.key(), &args.writing, ctx).await,
     }

@@ -16,13 +16,14 @@ use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::Inputs;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
-use bascule_cli_io::output::target;
+use bascule_cli_io::output::{OutputBlock, target};
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::commands;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, names};
 
 mod controls;
+mod prerequisites;
 
 commands! {
     ctx;
@@ -50,12 +51,18 @@ pub struct Put {
     /// Target id, unique within the rule; 1 to 64 characters from `.-_A-Za-z0-9`
     #[arg(long, required_unless_present = "file")]
     id: Option<String>,
-    /// ARN of the target, such as a queue, an API destination or a Lambda function
-    #[arg(long, required_unless_present = "file")]
+    /// The target: an ARN, a queue's name, `bus/NAME`, `destination/NAME` or `log-group/NAME`
+    #[arg(long, required_unless_present_any = ["file", "url"])]
     arn: Option<String>,
+    /// Post events to this URL without a login; creates a connection and an API destination for the target
+    #[arg(long, conflicts_with_all = ["arn", "file", "validate_only"])]
+    url: Option<String>,
     /// Role to assume for deliveries
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
+    /// Create a role that lets only this rule invoke only this target, and use it
+    #[arg(long, conflicts_with_all = ["role_arn", "file", "validate_only"])]
+    create_role: bool,
     /// Maximum number of retries, 0 to 185
     #[arg(long, value_name = "COUNT")]
     max_retry_attempts: Option<u32>,
@@ -224,8 +231,14 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let response = client.write(request).await?;
-    let view = target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
+    let request = names::expanded(&client, &request).await?;
+    let (response, created) = match (put.url, put.create_role) {
+        (None, false) => (client.write(request).await?, Vec::new()),
+        (url, creates_role) => prerequisites::put(&client, request, url, creates_role).await?,
+    };
+    let mut view =
+        target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
+    created.into_iter().for_each(|line| view.add(OutputBlock::Line(line)));
     Ok(CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings))
 }
 
@@ -273,15 +286,16 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
 
 async fn rules(rules: Rules, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
+    let request = ListRuleNamesByTargetRequest {
+        target_arn: rules.arn,
+        event_bus_name: rules.bus,
+        allow_stale: rules.reading.allow_stale,
+        page_size: PAGE_MAX_COUNT,
+        page_token: String::new(),
+    };
+    let request = names::expanded(&client, &request).await?;
     let all = all_pages(|page_token| {
-        let request = ListRuleNamesByTargetRequest {
-            target_arn: rules.arn.clone(),
-            event_bus_name: rules.bus.clone(),
-            allow_stale: rules.reading.allow_stale,
-            page_size: PAGE_MAX_COUNT,
-            page_token,
-        };
-        let page = client.read(request);
+        let page = client.read(ListRuleNamesByTargetRequest { page_token, ..request.clone() });
         async move { page.await.map(|page| (page.rule_names, page.next_page_token)) }
     })
     .await?;

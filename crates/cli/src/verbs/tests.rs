@@ -162,12 +162,12 @@ async fn check(rows: &[(&str, &[&str], &str)]) {
 #[tokio::test]
 async fn bus_and_rule_commands_send_the_expected_requests() {
     check(&[
-        ("bus create o --description d --kms-key-identifier k --dead-letter-arn q --log-level trace --event-source-name s", &["name: \"o\"", "description: \"d\"", "kms_key_identifier: \"k\"", "arn: \"q\"", "level: Trace", "event_source_name: \"s\"", "validate_only: false"], "bus `o` created"),
+        ("bus create o --description d --kms-key-identifier k --dead-letter-arn arn:q --log-level trace --event-source-name s", &["name: \"o\"", "description: \"d\"", "kms_key_identifier: \"k\"", "arn: \"arn:q\"", "level: Trace", "event_source_name: \"s\"", "validate_only: false"], "bus `o` created"),
         ("bus describe o --allow-stale", &["name: \"o\"", "allow_stale: true"], "Name:  o"),
         ("bus update o --description= --validate-only", &["description: Some(\"\")", "kms_key_identifier: None", "log_config: None", "validate_only: true"], "bus `o` would be changed"),
         ("bus delete o --request-id r7", &["name: \"o\"", "request_id: \"r7\""], "bus `o` deleted"),
         ("bus list --prefix p", &["name_prefix: \"p\"", "page_size: 100", "page_token: \"more\""], "NAME  DESCRIPTION  CREATED  ARN"),
-        ("rule put r --bus b --pattern {} --description d --role-arn a --state disabled", &["name: \"r\"", "event_bus_name: \"b\"", "event_pattern: \"{}\"", "schedule_expression: \"\"", "description: \"d\"", "role_arn: \"a\"", "state: Disabled"], "rule `r` written"),
+        ("rule put r --bus b --pattern {} --description d --role-arn arn:a --state disabled", &["name: \"r\"", "event_bus_name: \"b\"", "event_pattern: \"{}\"", "schedule_expression: \"\"", "description: \"d\"", "role_arn: \"arn:a\"", "state: Disabled"], "rule `r` written"),
         ("rule put r --schedule rate(1) --tag a=b", &["tags: {\"a\": \"b\"}", "event_bus_name: \"default\"", "schedule_expression: \"rate(1)\"", "state: Enabled"], "rule `r` written"),
         ("rule describe r --bus b", &["DescribeRule", "event_bus_name: \"b\""], "Name:  r"),
         ("rule enable r --bus b", &["EnableRule", "name: \"r\"", "event_bus_name: \"b\""], "rule `r` enabled"),
@@ -181,16 +181,16 @@ async fn bus_and_rule_commands_send_the_expected_requests() {
 #[tokio::test]
 async fn target_destination_and_connection_commands_send_the_expected_requests() {
     check(&[
-        ("target put --rule r --bus b --id i --arn a --role-arn o --max-retry-attempts 0 --max-event-age-seconds 60 --dead-letter-arn d --header h=1 --query q=2 --path-value p", &["rule: \"r\"", "event_bus_name: \"b\"", "id: \"i\"", " arn: \"a\"", "role_arn: \"o\"", "maximum_retry_attempts: Some(0)", "maximum_event_age_seconds: Some(60)", "arn: \"d\"", "header_parameters: {\"h\": \"1\"}", "query_string_parameters: {\"q\": \"2\"}", "path_parameter_values: [\"p\"]"], "target `i` written"),
-        ("target put --rule r --id i --arn a", &["retry_policy: None", "dead_letter_config: None", "http_parameters: None"], "target `i` written"),
-        ("target put --rule r --id i --arn a --validate-only", &["validate_only: true"], "target `i` would be written"),
-        ("target rules --arn a --bus b", &["target_arn: \"a\"", "event_bus_name: \"b\"", "page_token: \"more\""], "one"),
+        ("target put --rule r --bus b --id i --arn arn:a --role-arn arn:o --max-retry-attempts 0 --max-event-age-seconds 60 --dead-letter-arn arn:d --header h=1 --query q=2 --path-value p", &["rule: \"r\"", "event_bus_name: \"b\"", "id: \"i\"", " arn: \"arn:a\"", "role_arn: \"arn:o\"", "maximum_retry_attempts: Some(0)", "maximum_event_age_seconds: Some(60)", "arn: \"arn:d\"", "header_parameters: {\"h\": \"1\"}", "query_string_parameters: {\"q\": \"2\"}", "path_parameter_values: [\"p\"]"], "target `i` written"),
+        ("target put --rule r --id i --arn arn:a", &["retry_policy: None", "dead_letter_config: None", "http_parameters: None"], "target `i` written"),
+        ("target put --rule r --id i --arn arn:a --validate-only", &["validate_only: true"], "target `i` would be written"),
+        ("target rules --arn arn:a --bus b", &["target_arn: \"arn:a\"", "event_bus_name: \"b\"", "page_token: \"more\""], "one"),
         ("target list --rule r --bus b", &["rule: \"r\"", "event_bus_name: \"b\"", "page_token: \"more\""], "ID   ARN  RETRIES  MAX AGE  DEAD LETTERS"),
-        ("destination create d --connection-arn c --endpoint e --method PUT --description t", &["name: \"d\"", "connection_arn: \"c\"", "invocation_endpoint: \"e\"", "http_method: Put", "per_second: 0", "description: \"t\""], "destination `d` created"),
+        ("destination create d --connection-arn arn:c --endpoint e --method PUT --description t", &["name: \"d\"", "connection_arn: \"arn:c\"", "invocation_endpoint: \"e\"", "http_method: Put", "per_second: 0", "description: \"t\""], "destination `d` created"),
         ("destination describe d", &["DescribeApiDestination"], "Name:                          d"),
         ("destination update d --endpoint e --rate-limit-per-second 9", &["connection_arn: None", "invocation_endpoint: Some(\"e\")", "http_method: Unspecified", "per_second: Some(9)"], "destination `d` changed"),
         ("destination delete d", &["DeleteApiDestination"], "destination `d` deleted"),
-        ("destination list --connection-arn c", &["connection_arn: \"c\"", "page_token: \"more\""], "NAME  STATE  METHOD  ENDPOINT  RATE/S"),
+        ("destination list --connection-arn arn:c", &["connection_arn: \"arn:c\"", "page_token: \"more\""], "NAME  STATE  METHOD  ENDPOINT  RATE/S"),
         ("connection create c --api-key-name x --api-key-value-file - --description t", &["name: \"c\"", "ApiKey(", "api_key_name: \"x\"", "Some(Secret(..))", "description: \"t\""], "connection `c` created"),
         ("connection create c --basic-user me --basic-password-file -", &["Basic(", "username: \"me\"", "Some(Secret(..))"], "connection `c` created"),
         ("connection create c --signing-secret-file -", &["Signing(", "[Secret(..)]"], "connection `c` created"),
@@ -265,8 +265,8 @@ async fn message_and_operator_commands_send_the_expected_requests() {
             "TARGET  STATE    DELIVERED  DEAD-LETTERED  CANCELLED  EXPIRED  UNDECRYPTABLE  PENDING  OLDEST S",
         ),
         (
-            "queue create q --redrive-arn a --max-receive-count 3",
-            &["dead_letter_target_arn: \"a\"", "max_receive_count: 3"],
+            "queue create q --redrive-arn arn:a --max-receive-count 3",
+            &["dead_letter_target_arn: \"arn:a\"", "max_receive_count: 3"],
             "queue `q` created",
         ),
         ("event get e7", &["event_id: \"e7\"", "event_bus_name: \"default\""], "EventId:  e7"),
@@ -313,7 +313,7 @@ async fn failures_have_the_expected_exit_codes() {
             "error: PutEvents failed with a transport error (NOT_OURS)",
         ),
         (
-            "target put --rule r --id i --arn a --header h",
+            "target put --rule r --id i --arn arn:a --header h",
             2,
             "error: `--header`: expected `NAME=VALUE` (ARGUMENT_INVALID)",
         ),
@@ -379,8 +379,11 @@ async fn changes_output_their_index_and_validation_needs_no_resource() {
         ("bus delete o -o json", r#"{"ControlIndex":7}"#),
         ("queue create q -o json --validate-only", r#"{"ControlIndex":0}"#),
         ("connection create c --signing-secret-file - -o json --validate-only", r#"{"ControlIndex":0}"#),
-        ("target put --rule r --id i --arn a -o json", r#"{"FailedEntryCount":0,"FailedEntries":[],"ControlIndex":0}"#),
-        ("target rules --arn a -o json", r#"{"RuleNames":["one","two"]}"#),
+        (
+            "target put --rule r --id i --arn arn:a -o json",
+            r#"{"FailedEntryCount":0,"FailedEntries":[],"ControlIndex":0}"#,
+        ),
+        ("target rules --arn arn:a -o json", r#"{"RuleNames":["one","two"]}"#),
     ];
     for (line, expected) in rows {
         let (out, exit, _) = run_line(line, "hunter2").await;
@@ -393,12 +396,12 @@ async fn changes_output_their_index_and_validation_needs_no_resource() {
 async fn files_and_pipes_are_read() {
     let (out, exit, seen) = run_line(
         "target put --rule r --file -",
-        r#"{"Targets": [{"Id": "a", "Arn": "x", "RetryPolicy": {"MaximumEventAgeInSeconds": 60},
-            "DeadLetterConfig": {"Arn": "d"}}, {"Id": "b", "Arn": "y"}]}"#,
+        r#"{"Targets": [{"Id": "a", "Arn": "arn:x", "RetryPolicy": {"MaximumEventAgeInSeconds": 60},
+            "DeadLetterConfig": {"Arn": "arn:d"}}, {"Id": "b", "Arn": "arn:y"}]}"#,
     )
     .await;
     assert_eq!((out.as_str(), exit), ("targets `a`, `b` written\n", 0));
-    for part in ["id: \"b\"", "maximum_event_age_seconds: Some(60)", "DeadLetterConfig { arn: \"d\" }"] {
+    for part in ["id: \"b\"", "maximum_event_age_seconds: Some(60)", "DeadLetterConfig { arn: \"arn:d\" }"] {
         assert!(seen[0].contains(part), "{part}: {seen:?}");
     }
     let handles: String = (1..=12).map(|n| format!("h{n}\n\n")).collect();

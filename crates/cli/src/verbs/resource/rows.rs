@@ -7,7 +7,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, warning};
 
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names};
 
 /// Declares `Verb` and `run` from one row for each command. The first word names the `CliContext` in the rows.
 ///
@@ -124,11 +124,13 @@ impl Report {
     pub async fn send(
         self,
         operation: Operation,
-        request: Fields,
+        mut request: Fields,
         writing: &WriteArgs,
         ctx: &CliContext,
     ) -> Result<CliOutcome, Error> {
-        let response = operation.write(&ctx.connector.connect().await?, &request, writing).await?;
+        let client = ctx.connector.connect().await?;
+        names::expand(&client, &mut request).await?;
+        let response = operation.write(&client, &request, writing).await?;
         let first = operation.result();
         let json = match response.is_single_message(first.field) {
             true => super::written(&operation, &response, writing)?.as_ref().map(super::record).unwrap_or_default(),

@@ -58,6 +58,7 @@ answers! { Sessions {
             user_id: "00000000000000aa".into(),
             identity: "spiffe://bascule/operator".into(),
             problem: String::new(),
+            region: "us-east-1".into(),
         }))
     }
 }:

@@ -1,0 +1,175 @@
+//! Puts a target together with what it needs: for `--url` a connection and a destination, for `--create-role` a role.
+//!
+//! In: a request with one target.
+//! Out: the response, and a line for each thing that was created.
+//! Never: keeps what it has created for a target that is refused.
+
+use bascule_api::reasons::Reason;
+use bascule_api::v1::connection_authorization::Method;
+use bascule_api::v1::{
+    AuthorizationType, ConnectionAuthorization, CreateApiDestinationRequest, CreateConnectionRequest,
+    DeleteApiDestinationRequest, DeleteConnectionRequest, DescribeApiDestinationRequest, DescribeConnectionRequest,
+    DescribeRuleRequest, HttpMethod, NoAuthorization, PutTargetsRequest, PutTargetsResponse,
+    UpdateApiDestinationRequest,
+};
+use bascule_cli_io::client::ApiClient;
+use bascule_cli_io::error::Error;
+use bascule_model::arn::Scope;
+use bascule_model::id;
+
+use crate::verbs::role::least::{LeastRole, Purpose};
+use crate::verbs::{names, required_field};
+
+/// What the command has created so far. The connection and the destination have the same name.
+#[derive(Default)]
+struct Created {
+    name: String,
+    has_connection: bool,
+    has_destination: bool,
+    role: Option<LeastRole>,
+    /// Whether only the target itself is left to put.
+    is_complete: bool,
+}
+
+pub(super) async fn put(
+    client: &ApiClient,
+    request: PutTargetsRequest,
+    url: Option<String>,
+    creates_role: bool,
+) -> Result<(PutTargetsResponse, Vec<String>), Error> {
+    let mut created = Created::default();
+    let result = created.put(client, request, url.as_deref(), creates_role).await;
+    match result {
+        Ok(response) if response.failed_entries.is_empty() => {
+            // The URL changes last, so that a refused target leaves the old one. A dry run has passed.
+            if let Some(url) = url.filter(|_| !created.has_destination) {
+                created.set_url(client, &url, false).await?;
+            }
+            Ok((response, created.lines()))
+        }
+        // The target may exist after all.
+        Err(error) if matches!(error.reason(), None | Some(Reason::OutcomeUnknown)) && created.is_complete => {
+            Err(error)
+        }
+        refused => {
+            created.undo(client).await;
+            refused.map(|response| (response, Vec::new()))
+        }
+    }
+}
+
+/// Returns whether the call has created its resource.
+fn is_new<T>(result: Result<T, Error>) -> Result<bool, Error> {
+    match result {
+        Err(error) if error.reason() == Some(Reason::ResourceAlreadyExists) => Ok(false),
+        other => other.map(|_| true),
+    }
+}
+
+impl Created {
+    async fn put(
+        &mut self,
+        client: &ApiClient,
+        mut request: PutTargetsRequest,
+        url: Option<&str>,
+        creates_role: bool,
+    ) -> Result<PutTargetsResponse, Error> {
+        let (name, event_bus_name) = (request.rule.clone(), request.event_bus_name.clone());
+        let rule = client.read(DescribeRuleRequest { name, event_bus_name, ..Default::default() }).await?.rule;
+        let (rule, scope) = (required_field(rule, "DescribeRule", "rule")?, names::own_scope(client).await?);
+        for target in &mut request.targets {
+            if let Some(url) = url {
+                let hash = u128::from_be_bytes(id::hash("url target", &[rule.arn.as_bytes(), target.id.as_bytes()]));
+                self.name = format!("{:.27}-{:.27}-{:08x}", rule.name, target.id, hash >> 96);
+                self.create_destination(client, &scope, url).await?;
+                target.arn = names::arn(&scope, "events", &format!("api-destination/{}", self.name));
+            }
+            if creates_role {
+                // A rule's dead letters are sent by the service, not by the role.
+                let purpose =
+                    Purpose { service: "events", source: &rule.arn, target: &target.arn, dead_letter_queue: "" };
+                target.role_arn.clone_from(&self.role.insert(purpose.create(client, &scope).await?).arn);
+            }
+        }
+        self.is_complete = true;
+        client.write(request).await
+    }
+
+    async fn create_destination(&mut self, client: &ApiClient, scope: &Scope, url: &str) -> Result<(), Error> {
+        let description = "Created by `bascule target put --url`".to_owned();
+        let method = Some(Method::None(NoAuthorization {}));
+        let connection = CreateConnectionRequest {
+            name: self.name.clone(),
+            description: description.clone(),
+            authorization: Some(ConnectionAuthorization { method, ..Default::default() }),
+            request_id: client.request_id(None)?,
+            ..Default::default()
+        };
+        self.has_connection = is_new(client.write(connection).await)?;
+        let destination = CreateApiDestinationRequest {
+            name: self.name.clone(),
+            description,
+            connection_arn: names::arn(scope, "events", &format!("connection/{}", self.name)),
+            invocation_endpoint: url.to_owned(),
+            http_method: HttpMethod::Post.into(),
+            request_id: client.request_id(None)?,
+            ..Default::default()
+        };
+        let connection_arn = destination.connection_arn.clone();
+        if !self.has_connection {
+            let request = DescribeConnectionRequest { name: self.name.clone(), ..Default::default() };
+            let login = client.read(request).await?.connection.and_then(|it| it.authorization).unwrap_or_default();
+            self.require(
+                login.authorization_type() == AuthorizationType::None && login.invocation_parameters.is_empty(),
+            )?;
+        }
+        self.has_destination = is_new(client.write(destination).await)?;
+        if !self.has_destination {
+            let request = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
+            let existing = client.read(request).await?.api_destination.unwrap_or_default();
+            self.require(existing.connection_arn == connection_arn)?;
+            self.set_url(client, url, true).await?;
+        }
+        Ok(())
+    }
+
+    /// Credentials that someone has added must not go to another URL unnoticed.
+    fn require(&self, has_no_login: bool) -> Result<(), Error> {
+        let problem = format!(
+            "the destination or connection `{0}` was changed, and may have a login. Use `bascule destination update {0}`",
+            self.name
+        );
+        if has_no_login { Ok(()) } else { Err(Error::Argument { flag: "--url", problem }) }
+    }
+
+    async fn set_url(&self, client: &ApiClient, url: &str, validate_only: bool) -> Result<(), Error> {
+        let (name, invocation_endpoint, request_id) =
+            (self.name.clone(), Some(url.to_owned()), client.request_id(None)?);
+        let update =
+            UpdateApiDestinationRequest { name, invocation_endpoint, request_id, validate_only, ..Default::default() };
+        client.write(update).await.map(drop)
+    }
+
+    fn lines(&self) -> Vec<String> {
+        let own = [("connection", self.has_connection), ("destination", self.has_destination)];
+        let own = own.into_iter().filter(|(_, is_new)| *is_new).map(|(noun, _)| (noun, &self.name));
+        let role = self.role.iter().filter_map(|role| Some(("role", role.created.as_ref()?)));
+        own.chain(role).map(|(noun, name)| format!("{noun} `{name}` created")).collect()
+    }
+
+    /// Failures are ignored, so that they do not hide their cause. The next attempt uses what is left.
+    async fn undo(&self, client: &ApiClient) {
+        if let Some(role) = &self.role {
+            role.undo(client).await;
+        }
+        let key = || (self.name.clone(), client.request_id(None).unwrap_or_default());
+        if self.has_destination {
+            let (name, request_id) = key();
+            let _ = client.write(DeleteApiDestinationRequest { name, request_id, ..Default::default() }).await;
+        }
+        if self.has_connection {
+            let (name, request_id) = key();
+            let _ = client.write(DeleteConnectionRequest { name, request_id, ..Default::default() }).await;
+        }
+    }
+}
