@@ -1,6 +1,7 @@
 // Package bascule is the client of Bascule, with deadlines, safe retries, failover and subscriptions.
 //
-// The stubs are in the packages v1, admin/v1 and iam/v1. Calls fail with an [*Error].
+// Start with [Connect], [Client.Put] and [Client.Consume]. The stubs are in the packages v1, admin/v1 and iam/v1.
+// Calls fail with an [*Error].
 package bascule
 
 import (
@@ -8,6 +9,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -17,7 +19,7 @@ import (
 
 const attemptTimeoutMax = time.Minute
 
-// ErrClosed is the error, or its cause, after a client or subscription was closed.
+// ErrClosed is the error, or its cause, after a client, subscription or publisher was closed.
 var ErrClosed = errors.New("the client or subscription is closed")
 
 // Options are the settings of a [Client]. The zero value has the defaults.
@@ -37,6 +39,8 @@ type Client struct {
 	end   context.CancelFunc
 	// Its keys are the open feeds.
 	feeds sync.Map
+	// Its keys are the publishers that are open or still sending.
+	publishers sync.Map
 	// It is nil unless the credentials are from files.
 	renewal *renewal
 
@@ -44,6 +48,19 @@ type Client struct {
 	tls   *tls.Config
 	nodes []*node
 	turn  uint
+}
+
+// Connect creates a client with the default [Options] from the CLI's current context; see [FindContext]. Like the CLI,
+// it acts as a role if BASCULE_SESSION_TOKEN is set.
+func Connect() (*Client, error) { return ConnectTo("") }
+
+// ConnectTo is like [Connect], for the name of a saved context or the path of a context file.
+func ConnectTo(nameOrPath string) (*Client, error) {
+	cluster, err := FindContext(nameOrPath)
+	if err != nil {
+		return nil, err
+	}
+	return NewRoleClient(cluster, strings.TrimSpace(os.Getenv("BASCULE_SESSION_TOKEN")), Options{})
 }
 
 // NewClient creates a client that acts as the user of the certificate.
@@ -82,12 +99,16 @@ func (c *Client) Conn(repeat Repeat) grpc.ClientConnInterface {
 	return retrying{c, plan{repeat: repeat, rounds: roundsMax}}
 }
 
-// Close closes the subscriptions. Each connection is closed once its calls in progress have ended.
+// Close flushes and closes the publishers, and closes the subscriptions. Each connection is closed once its calls in
+// progress have ended.
 // Let [Client.Consume] return first, or its last messages cannot be acknowledged.
 func (c *Client) Close() {
 	var closing sync.WaitGroup
 	for f := range c.feeds.Range {
 		closing.Go(f.(*feed).close)
+	}
+	for p := range c.publishers.Range {
+		closing.Go(p.(*Publisher).closeAndLog)
 	}
 	closing.Wait()
 	c.mutex.Lock()
@@ -118,7 +139,7 @@ func (r retrying) Invoke(ctx context.Context, method string, request, response a
 }
 
 func (retrying) NewStream(_ context.Context, _ *grpc.StreamDesc, method string, _ ...grpc.CallOption) (grpc.ClientStream, error) {
-	return nil, unusable(method, "is a stream, which Conn cannot retry; use Client.Subscribe, or grpc.NewClient with Context.TLS")
+	return nil, unusable(method, "is a stream, which the client cannot retry; use Client.Subscribe, or grpc.NewClient with Context.TLS")
 }
 
 // asError keeps a nil *Error from becoming an error that is not nil.

@@ -56,6 +56,11 @@ func LoadContext(file string) (Context, error) {
 	if err != nil {
 		return Context{}, err
 	}
+	return loadCredentials(file, endpoints, paths)
+}
+
+// loadCredentials reads the files that the context in file names.
+func loadCredentials(file string, endpoints []string, paths map[string]string) (_ Context, err error) {
 	files := credentialFiles{paths: map[string]string{}, names: map[string]string{}}
 	for key, path := range paths {
 		files.paths[key], files.names[key] = absolute(path), fmt.Sprintf("the file %s (`%s` in %s)", path, key, file)
@@ -140,25 +145,31 @@ func address(endpoint string) string {
 // parseContext returns the endpoints in the text of a context file, and the path for each of fileKeys.
 func parseContext(file, text string) ([]string, map[string]string, error) {
 	name := "the context file " + file
+	table, err := parseTOML(name, text)
+	if err != nil {
+		return nil, nil, err
+	}
+	return parseSettings(name, file, table)
+}
+
+func parseTOML(name, text string) (map[string]any, error) {
 	var table map[string]any
 	if _, err := toml.Decode(text, &table); err != nil {
 		where := ""
 		if syntax, ok := errors.AsType[toml.ParseError](err); ok {
 			where = fmt.Sprintf(" at line %d", syntax.Position.Line)
 		}
-		return nil, nil, unusable(name, "is not valid TOML"+where+"; each line must be like `ca = \"authority.pem\"`")
+		return nil, unusable(name, "is not valid TOML"+where+"; each line must be like `ca = \"authority.pem\"`")
 	}
+	return table, nil
+}
+
+// parseSettings is like parseContext, for a table in file that errors call name.
+func parseSettings(name, file string, table map[string]any) ([]string, map[string]string, error) {
 	if role, ok := table["role"]; ok && role != "" {
 		return nil, nil, unusable(name, "has `role`, which only the CLI supports; remove it, and pass a session token instead")
 	}
-	for _, key := range slices.Sorted(maps.Keys(table)) {
-		if key == "endpoint" || key == "endpoints" || key == "role" || slices.Contains(fileKeys, key) {
-			continue
-		}
-		shown := "an unknown key"
-		if keyName.MatchString(key) {
-			shown = "the unknown key `" + key + "`"
-		}
+	if shown := unknownKey(table, "endpoint", "endpoints", "role", "ca", "certificate", "key"); shown != "" {
 		return nil, nil, unusable(name, "has "+shown+"; the keys are `endpoint`, `ca`, `certificate` and `key`")
 	}
 	endpoints, err := parseEndpoints(name, table)
@@ -171,12 +182,31 @@ func parseContext(file, text string) ([]string, map[string]string, error) {
 		if value == "" || keyMaterial.MatchString(value) {
 			return nil, nil, unusable(name, "needs `"+key+"` to be the path of a PEM file")
 		}
-		if paths[key] = expandHome(value); !filepath.IsAbs(paths[key]) {
-			// Join would remove "..", which is wrong after a symbolic link.
-			paths[key] = filepath.Dir(file) + string(filepath.Separator) + value
-		}
+		paths[key] = relativeTo(file, value)
 	}
 	return endpoints, paths, nil
+}
+
+// unknownKey describes the first key that is not among known, or returns "".
+func unknownKey(table map[string]any, known ...string) string {
+	for _, key := range slices.Sorted(maps.Keys(table)) {
+		switch {
+		case slices.Contains(known, key):
+		case keyName.MatchString(key):
+			return "the unknown key `" + key + "`"
+		default:
+			return "an unknown key"
+		}
+	}
+	return ""
+}
+
+func relativeTo(file, path string) string {
+	if path = expandHome(path); filepath.IsAbs(path) {
+		return path
+	}
+	// Join would remove "..", which is wrong after a symbolic link.
+	return filepath.Dir(file) + string(filepath.Separator) + path
 }
 
 func parseEndpoints(name string, table map[string]any) ([]string, error) {

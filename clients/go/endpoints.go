@@ -37,6 +37,8 @@ type plan struct {
 	extended *bool
 	// Whether the first round leaves a silent node early if another is left to try.
 	hurry bool
+	// How long the server may hold the request. It is added to the deadlines.
+	poll time.Duration
 }
 
 var (
@@ -109,7 +111,7 @@ type sender func(context.Context, *attempt) *Error
 
 // run calls send until it succeeds or fails for good.
 func (c *Client) run(caller context.Context, how plan, send sender) *Error {
-	ctx, cancel := context.WithTimeout(caller, c.callTimeout)
+	ctx, cancel := context.WithTimeout(caller, c.callTimeout+how.poll)
 	defer cancel()
 	last := &Error{Kind: KindUnreachable, Message: "the call ended before its first attempt"}
 	var wait time.Duration
@@ -118,7 +120,7 @@ func (c *Client) run(caller context.Context, how plan, send sender) *Error {
 			if !sleep(ctx, wait) {
 				return withCause(last, caller)
 			}
-			limit := c.attemptTimeout
+			limit := c.attemptTimeout + how.poll
 			if how.hurry && round == 1 && at < len(c.nodes)-1 {
 				limit = min(limit, hurriedAttempt)
 			}

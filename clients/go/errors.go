@@ -18,7 +18,7 @@ import (
 type Kind string
 
 const (
-	// KindContext means that the context or one of its files is unusable.
+	// KindContext means that the context, one of its files or an argument is unusable. Nothing was sent.
 	KindContext Kind = "context"
 	// KindRefused means that the server gave a reason.
 	KindRefused Kind = "refused"

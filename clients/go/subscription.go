@@ -35,6 +35,15 @@ func (c *Client) Subscribe(ctx context.Context, queue string, options SubscribeO
 	return &Subscription{f}, nil
 }
 
+// Next is like [Subscription.Receive], but returns a message that can acknowledge itself.
+func (s *Subscription) Next(ctx context.Context) (*Message, error) {
+	message, err := s.Receive(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &Message{message, s.feed.receipts}, nil
+}
+
 // Receive waits for the next message. It fails with the error of ctx, with [ErrClosed], or with an [*Error] if the
 // subscription cannot go on, for example because the queue was deleted.
 func (s *Subscription) Receive(ctx context.Context) (*basculev1.QueueMessage, error) {
