@@ -8,21 +8,17 @@ import (
 	"os"
 
 	"example.com/bascule"
-	basculev1 "example.com/bascule/v1"
 )
 
 func main() {
 	ctx := context.Background()
-	client := must(bascule.NewClient(must(bascule.LoadContext(os.Args[1])), bascule.Options{}))
+	client := must(bascule.ConnectTo(os.Args[1]))
 	defer client.Close()
-	entries := []*basculev1.PutEventsRequestEntry{{Source: "shop", DetailType: "Order", Detail: `{"id":1}`}}
-	if put := must(client.PutEvents(ctx, &basculev1.PutEventsRequest{Entries: entries})); put.FailedEntryCount > 0 {
-		log.Fatal(put.Entries[0].ErrorMessage)
-	}
+	must(client.Put(ctx, "shop", "Order", map[string]any{"id": 1}))
 	orders := must(client.Subscribe(ctx, "orders", bascule.SubscribeOptions{}))
-	message := must(orders.Receive(ctx))
+	message := must(orders.Next(ctx))
 	fmt.Println(message.Body)
-	must(0, orders.Ack(ctx, message.ReceiptHandle))
+	must(0, message.Ack(ctx))
 }
 
 func must[T any](value T, err error) T {
