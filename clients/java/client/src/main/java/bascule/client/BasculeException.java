@@ -68,6 +68,22 @@ public final class BasculeException extends RuntimeException {
         return new BasculeException(Kind.UNREACHABLE, "the client is closed; create a new one", details);
     }
 
+    /** For a call that ended without an answer from gRPC. */
+    static BasculeException abandoned(String why, Throwable cause) {
+        var details = StatusDetails.of(Status.Code.CANCELLED, "");
+        var failure = new BasculeException(Kind.TRANSPORT, why + "; the call may have taken effect", details);
+        failure.initCause(cause);
+        return failure;
+    }
+
+    /** Stands for the failures of several events, of which this is the first. */
+    BasculeException firstOf(long count, boolean anyUnknown) {
+        String message = count + " of the publisher's events failed; the first: " + getMessage();
+        var all = new BasculeException(kind, message, details);
+        all.outcomeUnknown = anyUnknown;
+        return all;
+    }
+
     /** Marks the last failure of a call, if any of its attempts may have taken effect. */
     BasculeException after(boolean unknownAttempt) {
         if (!unknownAttempt || outcomeUnknown) {

@@ -2,9 +2,12 @@ package bascule.client;
 
 import bascule.v1.EventsGrpc;
 import bascule.v1.EventsOuterClass.PutEventsRequest;
+import bascule.v1.EventsOuterClass.PutEventsRequestEntry;
 import bascule.v1.EventsOuterClass.PutEventsResponse;
 import bascule.v1.QueuesOuterClass.QueueMessage;
+import io.grpc.Channel;
 import io.grpc.MethodDescriptor;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -14,9 +17,11 @@ import java.util.concurrent.ConcurrentHashMap;
  * first use. Share one client between all threads. Calls block, and fail with a {@link BasculeException}; one that is
  * interrupted may have taken effect.
  */
-public final class Client implements AutoCloseable {
+public final class Client extends Services implements AutoCloseable {
     private final Pool pool;
+    private final Channel operations;
     private final Set<MessageFeed> feeds = ConcurrentHashMap.newKeySet();
+    private final Set<Publisher> publishers = ConcurrentHashMap.newKeySet();
 
     /** Creates a client with the default deadlines. */
     public Client(Context context) {
@@ -28,6 +33,66 @@ public final class Client implements AutoCloseable {
         var credentials = context.credentials();
         var endpoints = context.endpoints().stream().map(address -> new Endpoint(address, credentials)).toList();
         pool = new Pool(endpoints, deadlines, Renewal.of(credentials, endpoints));
+        operations = new Operations(pool, deadlines);
+    }
+
+    /** Creates a client from the CLI's current context; see {@link Context#current}. */
+    public static Client connect() {
+        return connect("");
+    }
+
+    /** Creates a client from the name of a saved context, or the path of a context file. */
+    public static Client connect(String nameOrPath) {
+        // Ignoring it would run calls with other rights than the CLI's.
+        if (!System.getenv().getOrDefault("BASCULE_SESSION_TOKEN", "").isEmpty()) {
+            throw BasculeException.context("BASCULE_SESSION_TOKEN", "this client cannot act as a role; unset it");
+        }
+        return new Client(Context.find(nameOrPath));
+    }
+
+    /**
+     * Puts one event and returns its id. The detail may hold maps with string keys, collections, strings, finite
+     * numbers, booleans and null.
+     *
+     * @throws BasculeException also if the server refuses the event; the reason is then the entry's code
+     * @throws IllegalArgumentException if the detail holds anything else, or the event is too large
+     */
+    public String put(String source, String detailType, Map<String, ?> detail) throws InterruptedException {
+        return put(source, detailType, detail, PutOptions.DEFAULT);
+    }
+
+    /** Puts one event with options, and returns its id. */
+    public String put(String source, String detailType, Map<String, ?> detail, PutOptions options)
+            throws InterruptedException {
+        return put(source, detailType, Json.write(detail), options);
+    }
+
+    /** Puts one event whose detail is JSON text, and returns its id. */
+    public String put(String source, String detailType, String detail) throws InterruptedException {
+        return put(source, detailType, detail, PutOptions.DEFAULT);
+    }
+
+    /** Puts one event whose detail is JSON text, with options, and returns its id. */
+    public String put(String source, String detailType, String detail, PutOptions options) throws InterruptedException {
+        PutEventsRequestEntry entry = Entries.create(source, detailType, detail, options);
+        var result = putEvents(PutEventsRequest.newBuilder().addEntries(entry).build()).getEntries(0);
+        BasculeException failure = Entries.failure(result);
+        if (failure != null) {
+            throw failure;
+        }
+        return result.getEventId();
+    }
+
+    /** Creates a publisher with the default options. */
+    public Publisher newPublisher() {
+        return newPublisher(PublisherOptions.DEFAULT);
+    }
+
+    /** Creates a publisher, which puts events in batches. */
+    public Publisher newPublisher(PublisherOptions options) {
+        var publisher = new Publisher(this::putEvents, options, publishers::remove);
+        publishers.add(publisher);
+        return publisher;
     }
 
     /** Sends any unary request, as in {@code call(QueuesGrpc.getDescribeQueueMethod(), request, Repeat.FREELY)}. */
@@ -97,15 +162,27 @@ public final class Client implements AutoCloseable {
     }
 
     /**
-     * Closes the subscriptions and connections. Attempts in flight finish, but are not repeated. Let {@code consume}
-     * return first, or its last messages cannot be acknowledged.
+     * Flushes and closes the publishers, then closes the subscriptions and connections. Attempts in flight finish, but
+     * are not repeated. Let {@code consume} return first, or its last messages cannot be acknowledged.
      */
     @Override
     public void close() {
+        for (Publisher publisher : publishers) {
+            try {
+                publisher.close();
+            } catch (BasculeException failure) {
+                Background.LOG.log(System.Logger.Level.WARNING, "a publisher was closed with its client", failure);
+            }
+        }
         feeds.forEach(MessageFeed::close);
         pool.close();
         // Another thread may have subscribed meanwhile.
         feeds.forEach(MessageFeed::close);
+    }
+
+    @Override
+    Channel operations() {
+        return operations;
     }
 
     private MessageFeed openFeed(String queueName, SubscribeOptions options, boolean prefetch)

@@ -29,8 +29,29 @@ public record Context(List<URI> endpoints, ChannelCredentials credentials) {
      * @throws BasculeException of the kind {@code CONTEXT}, if the file or one that it names is unusable
      */
     public static Context load(Path file) {
-        String text = TextFile.read(file, file.toString(), CONTEXT_MAX_BYTES).text();
-        Settings settings = Settings.parse(file, text, home());
+        return of(file, Settings.parse(file, read(file), home()));
+    }
+
+    /**
+     * Loads the CLI's current context. That is the first of: the variable {@code BASCULE_CONTEXT}, the current saved
+     * context, and {@code context.toml} in {@code $XDG_CONFIG_HOME/bascule} or {@code ~/.config/bascule}.
+     *
+     * @throws BasculeException of the kind {@code CONTEXT}, if there is none, or it is unusable
+     */
+    public static Context current() {
+        return find("");
+    }
+
+    /** Loads what the CLI's {@code --context} would: a saved context by name, or else a context file. */
+    public static Context find(String nameOrPath) {
+        return new ContextFinder(System.getenv(), home()).find(nameOrPath);
+    }
+
+    static String read(Path file) {
+        return TextFile.read(file, file.toString(), CONTEXT_MAX_BYTES).text();
+    }
+
+    static Context of(Path file, Settings settings) {
         var files = new CredentialFiles(file, settings.ca(), settings.certificate(), settings.key());
         return new Context(settings.endpoints(), Renewal.load(files));
     }

@@ -34,24 +34,29 @@ final class Pool {
 
     /** Returns the first answer of the action, or throws its last failure. */
     <T> T run(RetryPolicy policy, Until until, Attempt.Action<T> action) throws InterruptedException {
-        return run(policy, until, Long.MAX_VALUE, () -> false, action);
+        return run(policy, until, deadlines, Long.MAX_VALUE, () -> false, action);
+    }
+
+    /** Runs a call that has deadlines of its own. */
+    <T> T runWithin(Deadlines limits, RetryPolicy policy, Attempt.Action<T> action) throws InterruptedException {
+        return run(policy, Until.LAST_ROUND_OR_DEADLINE, limits, Long.MAX_VALUE, () -> false, action);
     }
 
     /** Like {@code run}, but the first round leaves a silent node early if another is left to try. */
     <T> T hurry(RetryPolicy policy, Until until, Attempt.Action<T> action) throws InterruptedException {
-        return run(policy, until, HURRIED_ATTEMPT_MS, () -> false, action);
+        return run(policy, until, deadlines, HURRIED_ATTEMPT_MS, () -> false, action);
     }
 
     /** Runs an action that is safe to repeat, also after a reset, with more rounds if it asks for them. */
     <T> T repeat(BooleanSupplier extended, Attempt.Action<T> action) throws InterruptedException {
-        return run(RetryPolicy.STREAM, Until.LAST_ROUND_OR_DEADLINE, Long.MAX_VALUE, extended, action);
+        return run(RetryPolicy.STREAM, Until.LAST_ROUND_OR_DEADLINE, deadlines, Long.MAX_VALUE, extended, action);
     }
 
     private <T> T run(
-            RetryPolicy policy, Until until, long firstAttemptsMs, BooleanSupplier extended, Attempt.Action<T> action)
-            throws InterruptedException {
+            RetryPolicy policy, Until until, Deadlines limits, long firstAttemptsMs, BooleanSupplier extended,
+            Attempt.Action<T> action) throws InterruptedException {
         long start = Endpoint.now();
-        long callMs = until == Until.INTERRUPTED ? Long.MAX_VALUE : TimeUnit.MILLISECONDS.convert(deadlines.call());
+        long callMs = until == Until.INTERRUPTED ? Long.MAX_VALUE : TimeUnit.MILLISECONDS.convert(limits.call());
         boolean outcomeUnknown = false;
         for (long round = 1; true; round++) {
             List<Endpoint> order = Health.inOrder(endpoints, Endpoint::health, turn.getAndIncrement(), Endpoint.now());
@@ -64,7 +69,7 @@ final class Pool {
                 try {
                     long leftMs = callMs - (Endpoint.now() - start);
                     long limitMs = round == 1 && !endsRound ? Math.min(firstAttemptsMs, leftMs) : leftMs;
-                    return endpoint.attempt(Math.min(deadlines.attempt().toMillis(), limitMs), action);
+                    return endpoint.attempt(Math.min(limits.attempt().toMillis(), limitMs), action);
                 } catch (BasculeException failure) {
                     outcomeUnknown |= failure.outcomeUnknown();
                     long waitMs = policy.waitMs(failure, round, random());

@@ -20,7 +20,10 @@ record Settings(List<URI> endpoints, Path ca, Path certificate, Path key) {
     private static final int PORT_MAX = 65_535;
 
     static Settings parse(Path file, String text, Path home) {
-        TomlTable table = table(file, text);
+        return of(file, table(file, text), home);
+    }
+
+    static Settings of(Path file, TomlTable table, Path home) {
         for (String key : table.keySet()) {
             if ("role".equals(key)) {
                 throw BasculeException.context(file, "this client cannot assume a `role`; use a context without one");
@@ -37,7 +40,7 @@ record Settings(List<URI> endpoints, Path ca, Path certificate, Path key) {
                 path(file, table, "key", home));
     }
 
-    private static TomlTable table(Path file, String text) {
+    static TomlTable table(Path file, String text) {
         TomlParseResult table = Toml.parse(text);
         if (table.hasErrors()) {
             int line = table.errors().get(0).position().line();
@@ -47,12 +50,13 @@ record Settings(List<URI> endpoints, Path ca, Path certificate, Path key) {
         return table;
     }
 
-    private static Path path(Path file, TomlTable table, String key, Path home) {
+    static Path path(Path file, TomlTable table, String key, Path home) {
+        String what = "file".equals(key) ? "a context file" : "a PEM file";
         Object value = table.get(key);
         if (value == null || "".equals(value)) {
-            throw BasculeException.context(file, "`" + key + "` is missing; set it to a PEM file");
+            throw BasculeException.context(file, "`" + key + "` is missing; set it to " + what);
         }
-        String problem = "`" + key + "` is not a path; set it to the path of a PEM file, in quotes";
+        String problem = "`" + key + "` is not a path; set it to the path of " + what + ", in quotes";
         if (!(value instanceof String text) || text.contains("\n") || text.contains("-----")) {
             throw BasculeException.context(file, problem);
         }

@@ -22,6 +22,11 @@ public final class Subscription implements AutoCloseable {
         return Optional.ofNullable(feed.take(TimeUnit.MILLISECONDS.convert(timeout))).map(Inbox.Lease::message);
     }
 
+    /** Like {@link #receive}, but returns a message that can acknowledge itself. */
+    public Optional<Message> next(Duration timeout) throws InterruptedException {
+        return receive(timeout).map(message -> new Message(message, feed.receipts()));
+    }
+
     /** Deletes a message. Fails with {@code RECEIPT_HANDLE_STALE} if it has been received again since. */
     public void ack(String receiptHandle) throws InterruptedException {
         feed.receipts().delete(receiptHandle);

@@ -1,0 +1,70 @@
+package bascule.client;
+
+import bascule.v1.QueuesOuterClass.QueueMessage;
+import java.time.Duration;
+
+/** A message from {@link Subscription#next}. Its methods also work after the subscription is closed. */
+public final class Message {
+    private static final Duration VISIBILITY_MAX = Duration.ofHours(12);
+
+    private final QueueMessage message;
+    private final Receipts receipts;
+
+    Message(QueueMessage message, Receipts receipts) {
+        this.message = message;
+        this.receipts = receipts;
+    }
+
+    /** Returns the id, which is the same on every receive. */
+    public String id() {
+        return message.getMessageId();
+    }
+
+    /** Returns the event as JSON text, or the output of the target's input transformer. */
+    public String body() {
+        return message.getBody();
+    }
+
+    /** Returns how often the message was received, this time included. */
+    public int receiveCount() {
+        return message.getReceiveCount();
+    }
+
+    /** Returns all fields, such as the attributes and the receipt handle. */
+    public QueueMessage proto() {
+        return message;
+    }
+
+    /** Deletes the message. Fails with {@code RECEIPT_HANDLE_STALE} if it has been received again since. */
+    public void ack() throws InterruptedException {
+        receipts.delete(message.getReceiptHandle());
+    }
+
+    /** Returns the message to the queue, to come again at once. */
+    public void nack() throws InterruptedException {
+        nack(Duration.ZERO);
+    }
+
+    /** Returns the message to the queue, to come again after the delay, which is rounded up to seconds. */
+    public void nack(Duration delay) throws InterruptedException {
+        hide("delay", delay);
+    }
+
+    /** Keeps the message hidden for this long from now, rounded up to seconds. */
+    public void extend(Duration timeout) throws InterruptedException {
+        hide("timeout", timeout);
+    }
+
+    @Override
+    public String toString() {
+        return "Message " + id();
+    }
+
+    private void hide(String name, Duration duration) throws InterruptedException {
+        if (duration.isNegative() || duration.compareTo(VISIBILITY_MAX) > 0) {
+            throw new IllegalArgumentException(name + " must be 0 to 12 hours, but is " + duration);
+        }
+        int seconds = (int) duration.toSeconds() + (duration.getNano() > 0 ? 1 : 0);
+        receipts.change(message.getReceiptHandle(), seconds, false);
+    }
+}
