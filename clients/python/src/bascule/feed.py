@@ -6,6 +6,7 @@ import math
 import random
 import threading
 import time
+from collections.abc import Callable
 
 from . import retry
 from .endpoints import Attempt, Endpoints
@@ -30,6 +31,8 @@ class Feed:
 
     def __init__(self, endpoints: Endpoints, queue: str, credits: int, visibility: int | None, prefetch: bool) -> None:
         self.queue, self.receipts = queue, Receipts(endpoints, queue)
+        self.on_readable: Callable[[], None] = lambda: None
+        """Wakes readers that poll. It is called with the lock held, from any thread."""
         self._endpoints = endpoints
         lock = threading.RLock()
         # Readers are woken one by one. Waking hundreds for each response would starve the thread that reads the stream.
@@ -52,27 +55,48 @@ class Feed:
         """Waits for a message. With `hold`, it is extended for that long or until `forget`."""
         end = time.monotonic() + (math.inf if timeout is None else timeout)
         with self._changed:
+            self.add_reader()
+            lease = None
+            try:
+                while not (lease := self.poll(hold)) and not self._closed and (now := time.monotonic()) < end:
+                    self._readable.wait(None if end == math.inf else end - now)
+                return lease
+            finally:
+                if not lease:
+                    self.remove_reader()
+
+    def add_reader(self) -> None:
+        """Asks for one message. The reader counts until `poll` returns one, or until `remove_reader`."""
+        with self._changed:
             self._inbox.add_reader()
             if self._stream is None:
                 self._changed.notify_all()
-            try:
-                while not self._closed:
-                    now = time.monotonic()
-                    if lease := self._inbox.take(now):
-                        if hold is not None:
-                            self._inbox.hold(lease, now + hold)
-                        return lease
-                    if self._failure:
-                        raise self._failure
-                    if now >= end:
-                        break
-                    self._steer()
-                    self._readable.wait(None if end == math.inf else end - now)
+
+    def poll(self, hold: float | None) -> Lease | None:
+        """Like `take` for a reader that was added, but does not wait."""
+        with self._changed:
+            if self._closed:
                 return None
-            finally:
-                self._inbox.remove_reader()
-                self._readable.notify()
-                self._steer()
+            now = time.monotonic()
+            if lease := self._inbox.take(now):
+                if hold is not None:
+                    self._inbox.hold(lease, now + hold)
+                self.remove_reader()
+                return lease
+            if self._failure:
+                raise self._failure
+            self._steer()
+            return None
+
+    def remove_reader(self) -> None:
+        with self._changed:
+            self._inbox.remove_reader()
+            self._readable.notify()
+            self._steer()
+
+    @property
+    def closed(self) -> bool:
+        return self._closed
 
     def forget(self, lease: Lease) -> None:
         with self._changed:
@@ -87,6 +111,7 @@ class Feed:
             self._closed = True
             self._inbox.give_up()
             self._readable.notify_all()
+            self.on_readable()
             self._steer()
             self._changed.notify_all()
             self._changed.wait_for(self._inbox.has_returned_all, CLOSE_TIMEOUT)
@@ -95,6 +120,10 @@ class Feed:
         method, request = QueuesStub(attempt.channel).DescribeQueue, pb.DescribeQueueRequest(queue_name=self.queue)
         response = method(request, timeout=attempt.timeout, credentials=attempt.credentials())
         return response.queue.visibility_timeout_seconds
+
+    def _wake_reader(self) -> None:
+        self._readable.notify()
+        self.on_readable()
 
     def _steer(self) -> None:
         """Ends the stream or grants it credit, as the inbox says."""
@@ -138,7 +167,7 @@ class Feed:
                     )
                 self._inbox.finish_change(change, reason, time.monotonic())
                 change = self._inbox.next_change(time.monotonic())
-                self._readable.notify()
+                self._wake_reader()
                 self._changed.notify_all()
 
     def _open(self, attempt: Attempt) -> Stream:
@@ -161,7 +190,7 @@ class Feed:
                 self._inbox.visibility = response.state.visibility_timeout
             for message in response.messages.messages:
                 self._inbox.add(message, time.monotonic())
-                self._readable.notify()
+                self._wake_reader()
             self._steer()
 
     def _end_stream(self) -> bool:
@@ -171,7 +200,7 @@ class Feed:
                 self._stream.close()
             self._stream, was_asked = None, self._inbox.ending
             self._inbox.end_stream()
-            self._readable.notify()
+            self._wake_reader()
             self._start_changes()
             self._changed.notify_all()
             return was_asked
