@@ -4,18 +4,25 @@ from collections.abc import Iterator
 from typing import Self
 
 from .feed import Feed
+from .message import Message
 from .v1 import queues_pb2 as pb
 
 
 class Subscription:
-    """Created by `Client.subscribe`. Iterate over it, or call `receive`. Safe to share between threads.
+    """Created by `Client.subscribe`. Safe to share between threads.
 
+    `messages` yields messages that acknowledge themselves. Iteration and `receive` give the API's `QueueMessage`.
     A message that is not acknowledged comes again after its visibility timeout. Interruptions are logged as warnings
     to the logger `bascule`.
     """
 
     def __init__(self, feed: Feed) -> None:
         self._feed = feed
+
+    def messages(self, timeout: float | None = None) -> Iterator[Message]:
+        """Yields messages until none has come for `timeout` seconds, or the subscription is closed. Raises `Error`."""
+        while (message := self.receive(timeout)) is not None:
+            yield Message(message, self._feed.receipts)
 
     def receive(self, timeout: float | None = None) -> pb.QueueMessage | None:
         """Returns the next message, or None after `timeout` seconds or once the subscription is closed.
