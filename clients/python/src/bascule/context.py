@@ -66,13 +66,17 @@ class Context:
         A client with this context picks up renewed credentials from the files that it names.
         """
         file = Path(os.path.expanduser(path))
-        endpoints, paths = parse(file, _text(f"the context file {file}", file, CONTEXT_MAX_BYTES))
-        names = {key: f"the file {paths[key]} (`{key}` in {file})" for key in FILE_KEYS}
-        # The program may change its working directory before a renewal.
-        files = CredentialFiles({key: path.absolute() for key, path in paths.items()}, names)
-        found = files.read()
-        files.check(found)
-        return Context(endpoints, *found, _origin=(files, found))
+        return from_files(str(file), *parse(file, _text(f"the context file {file}", file, CONTEXT_MAX_BYTES)))
+
+
+def from_files(where: str, endpoints: tuple[str, ...], paths: dict[str, Path]) -> Context:
+    """Reads the credentials of the context that is defined in `where`."""
+    names = {key: f"the file {paths[key]} (`{key}` in {where})" for key in FILE_KEYS}
+    # The program may change its working directory before a renewal.
+    files = CredentialFiles({key: path.absolute() for key, path in paths.items()}, names)
+    found = files.read()
+    files.check(found)
+    return Context(endpoints, *found, _origin=(files, found))
 
 
 def origin(context: Context) -> tuple[CredentialFiles, Credentials] | None:
@@ -91,15 +95,28 @@ def address(endpoint: str) -> str | None:
 def parse(file: Path, text: str) -> tuple[tuple[str, ...], dict[str, Path]]:
     """Returns the endpoints in the text of a context file, and the path for each of `FILE_KEYS`."""
     name = f"the context file {file}"
+    return settings(name, file.parent, _table(name, text))
+
+
+def read_table(name: str, file: Path) -> dict[str, object]:
+    """Reads a TOML file, which errors call `name`."""
+    return _table(name, _text(name, file, CONTEXT_MAX_BYTES))
+
+
+def _table(name: str, text: str) -> dict[str, object]:
     try:
-        table = tomllib.loads(text)
+        return tomllib.loads(text)
     except (ValueError, RecursionError) as error:
         line = re.search(r"\(at line (\d+)", str(error))
         where = f" at line {line[1]}" if line else ""
         raise _unusable(name, f'is not valid TOML{where}; each line must be like `ca = "authority.pem"`') from None
-    if table.pop("role", ""):
+
+
+def settings(name: str, folder: Path, table: dict[str, object]) -> tuple[tuple[str, ...], dict[str, Path]]:
+    """Like `parse`, for the keys of one context. Its paths are relative to `folder`."""
+    if table.get("role"):
         raise _unusable(name, "has `role`, which only the CLI supports; remove it, and pass a session token instead")
-    for key in table.keys() - {"endpoint", "endpoints", *FILE_KEYS}:
+    for key in table.keys() - {"endpoint", "endpoints", "role", *FILE_KEYS}:
         shown = f"the unknown key `{key}`" if re.fullmatch(r"[\w-]{1,32}", key) else "an unknown key"
         raise _unusable(name, f"has {shown}; the keys are `endpoint`, `ca`, `certificate` and `key`")
     endpoints, paths = _endpoints(name, table), {}
@@ -107,7 +124,7 @@ def parse(file: Path, text: str) -> tuple[tuple[str, ...], dict[str, Path]]:
         value = table.get(key)
         if not isinstance(value, str) or not value or _KEY_MATERIAL.search(value):
             raise _unusable(name, f"needs `{key}` to be the path of a PEM file")
-        paths[key] = file.parent / (os.path.expanduser(value) if value.startswith("~/") else value)
+        paths[key] = folder / (os.path.expanduser(value) if value.startswith("~/") else value)
     return endpoints, paths
 
 
