@@ -1,21 +1,26 @@
 """The client that applications use: calls, puts and subscriptions over a cluster's endpoints."""
 
+import os
 import re
 import threading
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Self, TypeVar
+from typing import Self, TypeVar, Unpack
 
 import grpc
 
-from .consumer import Consumer, Handler
+from . import entries, lookup
+from .consumer import Consumer, Handler, check_options
 from .context import Context
 from .endpoints import Attempt, Endpoints
+from .entries import Detail, PutOptions
 from .errors import Error, Kind
 from .feed import Feed
-from .inbox import CREDITS_MAX
+from .operations import Call
+from .publisher import DELAY, Publisher
 from .puts import Put
 from .retry import RESOLVE_ROUNDS, Repeat
+from .services import Services
 from .subscription import Subscription
 from .v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsResponse
 from .v1.events_pb2_grpc import EventsStub
@@ -26,22 +31,36 @@ Request = TypeVar("Request")
 Response = TypeVar("Response")
 
 
-class Client:
+class Client(Services):
     """Connects to the endpoints of a context on first use. Safe to share between threads.
+
+    `context` may also be a path or a saved name, as for the CLI's `--context`. Without it, the client uses the CLI's
+    current context and session token. Each service of the API is an attribute: `client.queues.list_queues()`.
 
     `attempt_timeout` limits one attempt, to at most 60, and `call_timeout` a call with its retries, in seconds. With a
     `session_token` from AssumeRole, calls act as that role.
     """
 
     def __init__(
-        self, context: Context, *, attempt_timeout: float = 10, call_timeout: float = 30, session_token: str = ""
+        self,
+        context: Context | str | os.PathLike[str] | None = None,
+        *,
+        attempt_timeout: float = 10,
+        call_timeout: float = 30,
+        session_token: str = "",
     ) -> None:
         if not (attempt_timeout > 0 and call_timeout > 0):
             raise ValueError(f"timeouts must be above 0 seconds, but are {attempt_timeout} and {call_timeout}")
+        if context is None:
+            # Ignoring the token would run calls with other rights than the CLI's.
+            session_token = session_token or os.environ.get("BASCULE_SESSION_TOKEN", "").strip()
         if not re.fullmatch(r"[!-~]*", session_token):
             raise Error(Kind.CONTEXT, "the session token has invalid characters; pass it as AssumeRole returned it")
+        if context is None or isinstance(context, str | os.PathLike):
+            context = lookup.find(context, os.environ)
         self._endpoints = Endpoints(context, min(attempt_timeout, ATTEMPT_TIMEOUT_MAX), call_timeout, session_token)
         self._feeds: weakref.WeakSet[Feed] = weakref.WeakSet()
+        self._publishers: weakref.WeakSet[Publisher] = weakref.WeakSet()
 
     def call(
         self,
@@ -53,11 +72,21 @@ class Client:
 
         For example: `client.call(lambda channel: QueuesStub(channel).ListQueues, ListQueuesRequest(), Repeat.FREELY)`.
         """
+        return self._send_call(Call(method, request, repeat))
 
-        def send(attempt: Attempt) -> Response:
-            return method(attempt.channel)(request, timeout=attempt.timeout, credentials=attempt.credentials())
+    def put(self, source: str, detail_type: str, detail: Detail, **options: Unpack[PutOptions]) -> str:
+        """Puts one event and returns its id. `detail` is a dict, or JSON text.
 
-        return self._endpoints.run(send, repeat)
+        Raises `Error` if the event was refused, or if its outcome is unknown. Raises `TypeError` or `ValueError`, and
+        sends nothing, if the arguments cannot make an event.
+        """
+        return entries.put_one(self.put_events, entries.build(source, detail_type, detail, **options))
+
+    def publisher(self, *, delay: float = DELAY) -> Publisher:
+        """Returns a publisher that puts events in batches. An event waits up to `delay` seconds for others."""
+        publisher = Publisher(self.put_events, delay)
+        self._publishers.add(publisher)
+        return publisher
 
     def put_events(self, events: PutEventsRequest | Iterable[PutEventsRequestEntry]) -> PutEventsResponse:
         """Puts 1 to 10 events, and retries those that were not written. After a lost reply, it asks which those are.
@@ -91,9 +120,7 @@ class Client:
         At most `credits` messages, 1 to 1,000, wait to be read, and stay hidden meanwhile. Each is handed out with
         about its full `visibility_timeout` left, which is in seconds and by default the queue's.
         """
-        feed = Feed(self._endpoints, queue, credits, visibility_timeout, prefetch=True)
-        self._feeds.add(feed)
-        return Subscription(feed)
+        return Subscription(self._open_feed(queue, credits, visibility_timeout, prefetch=True))
 
     def consume(
         self,
@@ -114,16 +141,14 @@ class Client:
         Without `stop`, a call in the main thread stops at SIGINT or SIGTERM. Running handlers then have `drain_timeout`
         to finish. Raises `Error` if the subscription cannot start or go on.
         """
-        if not 1 <= concurrency <= CREDITS_MAX:
-            raise ValueError(f"concurrency must be 1 to {CREDITS_MAX}, but is {concurrency}")
-        if not (max_extension > 0 and drain_timeout > 0):
-            raise ValueError(f"times must be above 0 seconds, but are {max_extension} and {drain_timeout}")
-        feed = Feed(self._endpoints, queue, concurrency, visibility_timeout, prefetch=False)
-        self._feeds.add(feed)
+        check_options(concurrency, max_extension, drain_timeout)
+        feed = self._open_feed(queue, concurrency, visibility_timeout, prefetch=False)
         Consumer(feed, handler, max_extension, stop).run(concurrency, drain_timeout)
 
     def close(self) -> None:
-        """Closes the subscriptions and connections. Calls in progress fail, so let `consume` return first."""
+        """Closes publishers, subscriptions and connections. Calls in progress fail, so let `consume` return first."""
+        for publisher in list(self._publishers):
+            publisher.close()
         for feed in list(self._feeds):
             feed.close()
         self._endpoints.close()
@@ -133,3 +158,15 @@ class Client:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def _send_call(self, call: Call[Request, Response]) -> Response:
+        def send(attempt: Attempt) -> Response:
+            method = call.method(attempt.channel)
+            return method(call.request, timeout=attempt.timeout, credentials=attempt.credentials())
+
+        return self._endpoints.run(send, call.repeat, long_poll=call.long_poll)
+
+    def _open_feed(self, queue: str, credits: int, visibility_timeout: int | None, *, prefetch: bool) -> Feed:
+        feed = Feed(self._endpoints, queue, credits, visibility_timeout, prefetch)
+        self._feeds.add(feed)
+        return feed

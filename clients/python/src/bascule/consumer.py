@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 
 from .errors import Error
 from .feed import Feed
+from .inbox import CREDITS_MAX
 from .v1.queues_pb2 import QueueMessage
 
 STOP_CHECK_INTERVAL = 0.05
@@ -17,6 +18,13 @@ STOP_CHECK_INTERVAL = 0.05
 Handler = Callable[[QueueMessage], object]
 
 _log = logging.getLogger("bascule")
+
+
+def check_options(concurrency: int, max_extension: float, drain_timeout: float) -> None:
+    if not 1 <= concurrency <= CREDITS_MAX:
+        raise ValueError(f"concurrency must be 1 to {CREDITS_MAX}, but is {concurrency}")
+    if not (max_extension > 0 and drain_timeout > 0):
+        raise ValueError(f"times must be above 0 seconds, but are {max_extension} and {drain_timeout}")
 
 
 class Consumer:

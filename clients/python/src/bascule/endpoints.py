@@ -125,13 +125,14 @@ class Endpoints:
         hurry: bool = False,
         resets: bool = False,
         extra_rounds: Callable[[], int] = lambda: 0,
+        long_poll: float = 0,
     ) -> T:
         """Calls `send` until it succeeds or fails for good. Without `rounds`, only the deadline ends the retries.
 
         With `hurry`, the first round leaves a silent node early if another is left to try. With `resets`, the call
-        also goes on after its stream was reset.
+        also goes on after its stream was reset. `long_poll` adds seconds to both deadlines.
         """
-        deadline = time.monotonic() + self._call_timeout
+        deadline = time.monotonic() + self._call_timeout + long_poll
         last, unknown, wait = Error(Kind.UNREACHABLE, "the deadline passed before the first attempt"), False, 0.0
         for number, node, ends_round in self._turns(rounds, extra_rounds):
             if time.monotonic() + wait >= deadline:
@@ -140,7 +141,7 @@ class Endpoints:
                 time.sleep(wait)
             limit = HURRIED_ATTEMPT if hurry and number == 1 and not ends_round else self._attempt_timeout
             self._renew()
-            attempt = self._start(node, min(limit, self._attempt_timeout, deadline - time.monotonic()))
+            attempt = self._start(node, min(min(limit, self._attempt_timeout) + long_poll, deadline - time.monotonic()))
             try:
                 result = send(attempt)
             except grpc.RpcError as failure:
