@@ -18,13 +18,14 @@ import {
   type StatusObject,
 } from "@grpc/grpc-js";
 import type { BasculeError } from "./error.js";
+import { messageOf } from "./request.js";
 import { errorOf } from "./status.js";
 
 const HEALTH_CHECK = "/grpc.health.v1.Health/Check";
 
 /** Encodes a message before gRPC gets it, so that a value out of range is not mistaken for a transport error. */
 export function encode<D extends DescMessage>(schema: D, message: MessageInitShape<D>): Buffer {
-  return Buffer.from(toBinary(schema, create(schema, message)));
+  return Buffer.from(toBinary(schema, messageOf(schema, message)));
 }
 
 export class Attempt {
