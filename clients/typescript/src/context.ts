@@ -1,11 +1,10 @@
-// Loads a context file and the PEM files that it names.
+// Loads a context and the PEM files that it names.
 import { homedir } from "node:os";
 import type { SecureContext } from "node:tls";
-import { type FileKey, readText } from "./credentials.js";
+import type { FileKey } from "./credentials.js";
+import { findContext, readContext } from "./lookup.js";
+import { kindOf, misfit } from "./misfit.js";
 import { loadCredentials } from "./renewal.js";
-import { parseSettings } from "./settings.js";
-
-const CONTEXT_MAX_BYTES = 64 * 1024;
 
 /** A cluster's addresses and the caller's credentials. */
 export interface Context {
@@ -16,12 +15,16 @@ export interface Context {
 }
 
 /**
- * Loads a `context.toml`, as written by `basculed issue`. Fails with an error of the kind `context`.
+ * Loads a `context.toml`, as written by `basculed issue`. Without `file`, it loads the CLI's current context: that of
+ * `BASCULE_CONTEXT`, or the current saved one, or the default file. Fails with an error of the kind `context`.
  * A client with this `tls` picks up renewed credentials from the files that the context file names.
  */
-export async function loadContext(file: string): Promise<Context> {
-  const settings = parseSettings(file, await readText(file, file, CONTEXT_MAX_BYTES), homedir());
-  const named = (key: FileKey) => ({ path: settings[key], name: `${settings[key]} (\`${key}\` in ${file})` });
+export async function loadContext(file?: string): Promise<Context> {
+  if (file !== undefined && typeof file !== "string") throw misfit("file", kindOf(file), "the path of a context file");
+  const { origin, settings } = await (file === undefined
+    ? findContext(process.env, homedir())
+    : readContext(file, homedir()));
+  const named = (key: FileKey) => ({ path: settings[key], name: `${settings[key]} (\`${key}\` in ${origin})` });
   const tls = await loadCredentials({ ca: named("ca"), certificate: named("certificate"), key: named("key") });
   return { endpoints: settings.endpoints, tls };
 }

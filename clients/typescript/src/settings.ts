@@ -19,7 +19,11 @@ export function contextError(file: string, problem: string): BasculeError {
 }
 
 export function parseSettings(file: string, text: string, home: string): Settings {
-  const table = parseToml(file, text);
+  return settingsOf(file, parseToml(file, text), dirname(file), home);
+}
+
+/** `file` is what errors call the table. Its paths are relative to `folder`. */
+export function settingsOf(file: string, table: Record<string, unknown>, folder: string, home: string): Settings {
   for (const key of Object.keys(table)) {
     if (key === "role") throw contextError(file, "this client cannot assume a `role`; use a context without one");
     if (!KEYS.includes(key)) {
@@ -33,12 +37,16 @@ export function parseSettings(file: string, text: string, home: string): Setting
     if (typeof value !== "string" || /[\n\0]|-----/.test(value)) {
       throw contextError(file, `\`${key}\` is not a path; set it to the path of a PEM file, in quotes`);
     }
-    return value.startsWith("~/") ? join(home, value.slice(2)) : resolve(dirname(file), value);
+    return resolvePath(value, folder, home);
   };
   return { endpoints: endpoints(file, table), ca: path("ca"), certificate: path("certificate"), key: path("key") };
 }
 
-function parseToml(file: string, text: string): Record<string, unknown> {
+export function resolvePath(path: string, folder: string, home: string): string {
+  return path.startsWith("~/") ? join(home, path.slice(2)) : resolve(folder, path);
+}
+
+export function parseToml(file: string, text: string): Record<string, unknown> {
   try {
     return parse(text);
   } catch (error) {
