@@ -3,9 +3,10 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { type Feed, TIMER_MAX_MS } from "./feed.js";
 import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
 import { CREDITS_MAX_COUNT } from "./inbox.js";
+import { type JsonMessage, withJson } from "./message.js";
 
 /** Processes one message, and may return a promise. While it blocks the event loop, no message can be extended. */
-export type Handler = (message: QueueMessage) => unknown;
+export type Handler<M = QueueMessage> = (message: M) => unknown;
 
 export interface ConsumeOptions {
   /** How many handlers run at once, 1 to 1,000. The default is 1. */
@@ -23,7 +24,7 @@ export interface ConsumeOptions {
 /** @internal */
 export async function consume(
   open: (credits: number) => Promise<Feed>,
-  handler: Handler,
+  handler: Handler<JsonMessage>,
   { concurrency = 1, signal, maxExtensionMs = 3_600_000, drainMs = 30_000 }: ConsumeOptions,
 ): Promise<void> {
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > CREDITS_MAX_COUNT)
@@ -65,12 +66,12 @@ async function drain(feed: Feed, workers: Promise<void>[], drainMs: number): Pro
     console.warn(`bascule: handlers for ${feed.queueName} outlasted the drain timeout; their messages may come again`);
 }
 
-async function work(feed: Feed, handler: Handler, maxExtensionMs: number): Promise<void> {
+async function work(feed: Feed, handler: Handler<JsonMessage>, maxExtensionMs: number): Promise<void> {
   for (let lease = await feed.take(Infinity); lease; lease = await feed.take(Infinity)) {
     const name = `message ${lease.message.messageId} of ${feed.queueName}`;
     feed.inbox.hold(lease, performance.now() + maxExtensionMs);
     try {
-      await handler(lease.message);
+      await handler(withJson(lease.message));
       await feed.receipts.delete(lease.message.receiptHandle).catch((error: unknown) => {
         console.warn(`bascule: cannot acknowledge ${name}, which may come again:`, error);
       });

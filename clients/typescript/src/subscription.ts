@@ -1,6 +1,6 @@
 // A subscription to a queue, for applications that receive and acknowledge messages themselves.
 import type { Feed } from "./feed.js";
-import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
+import { type ReceivedMessage, withReceipt } from "./message.js";
 
 export interface SubscribeOptions {
   /** The most messages that are unread or in transit, 1 to 1,000. The default is 10. */
@@ -10,7 +10,7 @@ export interface SubscribeOptions {
 }
 
 /** The messages of one queue. Read them with `receive` or `for await`, and `ack` each when it is processed. */
-export class Subscription implements AsyncIterable<QueueMessage> {
+export class Subscription implements AsyncIterable<ReceivedMessage> {
   readonly #feed: Feed;
 
   /** @internal */
@@ -22,12 +22,13 @@ export class Subscription implements AsyncIterable<QueueMessage> {
    * Returns the next message, or `undefined` if none comes within `timeoutMs` or the subscription is closed. Throws on
    * a final error, such as a deleted queue, once the unread messages are used up.
    */
-  async receive(timeoutMs = Infinity): Promise<QueueMessage | undefined> {
-    return (await this.#feed.take(timeoutMs))?.message;
+  async receive(timeoutMs = Infinity): Promise<ReceivedMessage | undefined> {
+    const lease = await this.#feed.take(timeoutMs);
+    return lease && withReceipt(lease.message, this.#feed.receipts);
   }
 
   /** Yields messages until the subscription is closed. Leaving the loop closes it. */
-  async *[Symbol.asyncIterator](): AsyncIterator<QueueMessage> {
+  async *[Symbol.asyncIterator](): AsyncIterator<ReceivedMessage> {
     try {
       for (let message = await this.receive(); message; message = await this.receive()) yield message;
     } finally {
