@@ -3,7 +3,7 @@ import type { status } from "@grpc/grpc-js";
 
 /**
  * - `context`: the context or one of its files is unusable.
- * - `refused`: the server gave a reason.
+ * - `refused`: the server gave a reason, or a publisher did not send an event.
  * - `unreachable`: no endpoint accepted a connection.
  * - `deadline`: there was no response in time.
  * - `transport`: the connection broke, or the status has no reason.
