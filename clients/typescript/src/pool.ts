@@ -20,6 +20,8 @@ export interface Plan {
   hurry?: boolean;
   /** Whether the call gets more rounds. */
   isExtended?: () => boolean;
+  /** How long the server may hold the request, as in a long poll. It is added to the deadlines. */
+  holdMs?: number;
 }
 
 export class Pool {
@@ -39,9 +41,10 @@ export class Pool {
 
   /** Returns the first answer of `send`, or throws its last failure. */
   async run<T>(plan: Plan, send: (attempt: Attempt, endpoint: Endpoint) => Promise<T>): Promise<T> {
-    const { policy, until, hurry, isExtended } = plan;
+    const { policy, until, hurry, isExtended, holdMs = 0 } = plan;
     const signal = until instanceof AbortSignal ? until : undefined;
-    const end = signal ? Infinity : performance.now() + this.#callMs;
+    const end = signal ? Infinity : performance.now() + this.#callMs + holdMs;
+    const attemptMs = this.#attemptMs + holdMs;
     let outcomeUnknown = false;
     for (let round = 1; ; round++) {
       const endpoints = inOrder(this.#endpoints, this.#turn++, performance.now());
@@ -51,7 +54,7 @@ export class Pool {
         signal?.throwIfAborted();
         try {
           const isHurried = hurry && round === 1 && endpoint !== endpoints.at(-1);
-          const limitMs = Math.min(isHurried ? HURRIED_ATTEMPT_MS : Infinity, this.#attemptMs, end - performance.now());
+          const limitMs = Math.min(isHurried ? HURRIED_ATTEMPT_MS : Infinity, attemptMs, end - performance.now());
           return await endpoint.attempt(limitMs, (attempt) => send(attempt, endpoint));
         } catch (error) {
           if (!(error instanceof BasculeError)) throw error;
