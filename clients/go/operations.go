@@ -25,7 +25,7 @@ var unprotected = []string{
 }
 
 // A repeat of these could succeed without the secret that the first response had.
-var returnSecretOnce = []string{"CreateAccessKey", "CreateJoinToken", "IssueRegionLinkToken"}
+var returnSecretOnce = []string{"CreateAccessKey", "CreateJoinToken", "CreateWebhookSource", "IssueRegionLinkToken"}
 
 // safeRepeat repeats an unknown outcome only for reads, and for changes of configuration that have a request id.
 func safeRepeat(operation string, request any) Repeat {

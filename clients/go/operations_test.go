@@ -70,6 +70,12 @@ func TestARequestIDProtectsOnlyWhereTheAPISaysSo(t *testing.T) {
 	}
 }
 
+func TestASecretThatIsReturnedOnceIsNotAskedForAgain(t *testing.T) {
+	if got := safeRepeat("CreateWebhookSource", &basculev1.CreateWebhookSourceRequest{RequestId: "id"}); got != IfRefused {
+		t.Errorf("got %v", got)
+	}
+}
+
 func TestOnlyReadsAreRepeatedWithoutAnID(t *testing.T) {
 	for _, row := range []struct {
 		name    string

@@ -14,6 +14,13 @@ export type Operations<S extends DescService> = {
 };
 
 const READ = /^(Can|Check|Describe|Explain|Filter|Get|List|Lookup|Read|Search|Simulate|Test|Try)[A-Z]/;
+/** A repeat of these could succeed without the secret that the first response had. */
+const RETURN_SECRET_ONCE = new Set([
+  "CreateAccessKey",
+  "CreateJoinToken",
+  "CreateWebhookSource",
+  "IssueRegionLinkToken",
+]);
 
 /** @internal */
 export function bind<S extends DescService>(
@@ -28,6 +35,7 @@ export function bind<S extends DescService>(
 
 /** @internal */
 export function repeatOf(method: Pick<DescMethod, "name" | "input">, request: object): Repeat {
+  if (RETURN_SECRET_ONCE.has(method.name)) return "ifRefused";
   // A call that takes a request id has an effect, whatever its name: TestTarget delivers an event.
   if (!("requestId" in method.input.field)) return READ.test(method.name) ? "freely" : "ifRefused";
   const hasId = "requestId" in request && Boolean(request.requestId);

@@ -40,6 +40,10 @@ test("a call that takes effect each time is never repeated after an unknown outc
   assertRules("PutPartnerEvents ReceiveMessage UnblockKey AssumeRole CreateConsoleLink", "ifRefused", "ifRefused");
 });
 
+test("a call that returns a secret only once is never repeated after an unknown outcome", () => {
+  assertRules("CreateAccessKey CreateJoinToken CreateWebhookSource IssueRegionLinkToken", "ifRefused", "ifRefused");
+});
+
 test("only unary operations of the cluster have names", async () => {
   assert.ok(!("subscribe" in echo.queues) && !("receiver" in echo));
   assert.equal((await echo.queues.listQueues()).$typeName, "bascule.v1.ListQueuesRequest");

@@ -7,7 +7,8 @@ import java.util.regex.Pattern;
 /** Chooses an operation's retry rule from its name and its request. */
 final class SafeRepeat {
     /** A repeat of these could succeed without the secret that the first response had. */
-    static final Set<String> RETURN_SECRET_ONCE = Set.of("CreateAccessKey", "CreateJoinToken", "IssueRegionLinkToken");
+    static final Set<String> RETURN_SECRET_ONCE = Set.of(
+            "CreateAccessKey", "CreateJoinToken", "CreateWebhookSource", "IssueRegionLinkToken");
     /** A request id does not make these safe to repeat. A test compares them with the comments in proto/. */
     private static final Set<String> UNPROTECTED = Set.of(
             "AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "ImportFindings",

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import bascule.v1.EventsOuterClass.GetEventRequest;
 import bascule.v1.QueuesOuterClass.ListQueuesRequest;
 import bascule.v1.QueuesOuterClass.ReceiveMessageRequest;
+import bascule.v1.WebhookSourcesOuterClass.CreateWebhookSourceRequest;
 import com.google.protobuf.MessageOrBuilder;
 import java.io.IOException;
 import java.lang.reflect.Method;
@@ -77,6 +78,11 @@ class ServicesTest {
             assertEquals(false, isFree(operation.name(), request), operation.name());
             assertEquals(want, isFree(operation.name(), request.setField(id, "id")), operation.name() + comment);
         }
+    }
+
+    @Test
+    void aSecretThatIsReturnedOnceIsNotAskedForAgain() {
+        assertEquals(false, isFree("CreateWebhookSource", CreateWebhookSourceRequest.newBuilder().setRequestId("id")));
     }
 
     @Test
