@@ -21,7 +21,8 @@ var readName = regexp.MustCompile(`^(Describe|Explain|Filter|Get|List|Lookup|Rea
 var unprotected = []string{
 	"AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "ImportFindings",
 	"PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents", "RedriveDeadLetterQueue",
-	"RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "TestTarget", "UnblockKey",
+	"RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "StartMessageMoveTask",
+	"TestTarget", "UnblockKey",
 }
 
 // A repeat of these could succeed without the secret that the first response had.

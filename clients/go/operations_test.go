@@ -63,7 +63,8 @@ func TestARequestIDProtectsOnlyWhereTheAPISaysSo(t *testing.T) {
 		request := kind.New()
 		without := safeRepeat(name, request.Interface())
 		request.Set(field, protoreflect.ValueOfString("id"))
-		want := promise.Match(comment) && !slices.Contains(returnSecretOnce, name)
+		// Only an id with the prefix "once-" protects StartMessageMoveTask.
+		want := promise.Match(comment) && !slices.Contains(returnSecretOnce, name) && name != "StartMessageMoveTask"
 		if without != IfRefused || (safeRepeat(name, request.Interface()) == Freely) != want {
 			t.Errorf("%s has the wrong rule; its request_id says: %s", name, comment)
 		}

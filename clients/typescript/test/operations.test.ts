@@ -38,6 +38,7 @@ test("a call that takes effect each time is never repeated after an unknown outc
   const documented = "PutEvents SendMessage PutLogEvents PurgeQueue PurgeDeadLetters RedriveDeadLetters";
   assertRules(`${documented} RedriveDeadLetterQueue TestTarget ResendEvent`, "ifRefused", "ifRefused");
   assertRules("PutPartnerEvents ReceiveMessage UnblockKey AssumeRole CreateConsoleLink", "ifRefused", "ifRefused");
+  assertRules("StartMessageMoveTask", "ifRefused", "ifRefused");
 });
 
 test("a call that returns a secret only once is never repeated after an unknown outcome", () => {

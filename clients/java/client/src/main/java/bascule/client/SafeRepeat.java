@@ -13,7 +13,8 @@ final class SafeRepeat {
     private static final Set<String> UNPROTECTED = Set.of(
             "AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "ImportFindings",
             "PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents", "RedriveDeadLetterQueue",
-            "RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "TestTarget", "UnblockKey");
+            "RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "StartMessageMoveTask",
+            "TestTarget", "UnblockKey");
     private static final Pattern READ = Pattern.compile("(Describe|Explain|Filter|Get|List|Lookup|Read|Search)[A-Z].*");
 
     private SafeRepeat() { }

@@ -73,8 +73,10 @@ class ServicesTest {
             }
             String field = "\nmessage " + type.getSimpleName() + " \\{(?s:.*?)((?:  //.*\n)*)  string request_id";
             String comment = find(field, operation.source()).get(0).group(1);
+            // Only an id with the prefix "once-" protects StartMessageMoveTask.
             boolean want = comment.matches("(?is)  // (optional )?(idempotency key|makes the call idempotent).*")
-                    && !SafeRepeat.RETURN_SECRET_ONCE.contains(operation.name());
+                    && !SafeRepeat.RETURN_SECRET_ONCE.contains(operation.name())
+                    && !"StartMessageMoveTask".equals(operation.name());
             assertEquals(false, isFree(operation.name(), request), operation.name());
             assertEquals(want, isFree(operation.name(), request.setField(id, "id")), operation.name() + comment);
         }
