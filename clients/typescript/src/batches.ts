@@ -55,9 +55,9 @@ export class Batches {
     if (key) this.#runOf(key).isStopped = true;
   }
 
-  /** Lets new entries of the key be sent. Those that were added still fail if one before them does. */
+  /** Lets new entries of a stopped key be sent. Those that were added still fail if one before them does. */
   resume(key: string): void {
-    this.#runs.delete(key);
+    if (this.#runs.get(key)?.isStopped) this.#runs.delete(key);
   }
 
   /** Lets all entries that were added leave in batches that are not full. */

@@ -83,7 +83,7 @@ test("a key is in one call at most, and stops after a failure until it is resume
   assert.deepEqual(await Promise.all(results), ["deadline", STOPPED, "c", STOPPED, "e"]);
 });
 
-test("resume does not save the entries that were put before it", async () => {
+test("resume does nothing to a key that is not stopped", async () => {
   const { publisher, put, answer, flush } = start();
   const results = [put("a", "k")];
   flush();
@@ -92,7 +92,19 @@ test("resume does not save the entries that were put before it", async () => {
   results.push(put("c", "k"));
   flush();
   await answer(["ENTRY_INVALID"]).then(() => answer());
-  assert.deepEqual(await Promise.all(results), ["ENTRY_INVALID", STOPPED, "c"]);
+  assert.deepEqual(await Promise.all(results), ["ENTRY_INVALID", STOPPED, STOPPED]);
+});
+
+test("resume does not save the entries that were put before it", async () => {
+  const { publisher, put, answer, flush } = start();
+  const results = [put("a", "k")];
+  flush();
+  results.push(put("b", "k"), put("x", "k", { n: NaN }));
+  publisher.resume("k");
+  results.push(put("c", "k"));
+  flush();
+  await answer(["ENTRY_INVALID"]).then(() => answer());
+  assert.deepEqual(await Promise.all(results), ["ENTRY_INVALID", STOPPED, "bad input", "c"]);
 });
 
 test("bad input stops its key, but not the entries before it", async () => {
