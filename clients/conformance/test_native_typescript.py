@@ -17,7 +17,7 @@ __test__ = LANGUAGE == "typescript"
 
 PRELUDE = """
 import assert from "node:assert/strict";
-import { BasculeError, Client } from "bascule-client";
+import { BasculeError, Client, loadContext } from "bascule-client";
 const queue = process.argv[1];
 const client = await Client.fromContext(undefined, JSON.parse(process.argv[2]));
 """
@@ -87,6 +87,14 @@ def test_a_put_says_when_its_outcome_is_unknown(start: Starter) -> None:
     context, _ = start.scripted({"entries": [{"error_code": "OUTCOME_UNKNOWN"}]}, count=1)
     script = 'await assert.rejects(client.put("a", "T", {}), { reason: "OUTCOME_UNKNOWN", outcomeUnknown: true });'
     check(script, context)
+
+
+def test_load_context_does_not_fall_back_to_the_current_context(node: Cluster) -> None:
+    script = """
+        await assert.rejects(loadContext(process.env.UNSET), /file is undefined/);
+        await loadContext(process.env.BASCULE_CONTEXT);
+    """
+    check(script, node.context)
 
 
 def test_the_context_is_the_one_that_the_cli_has_saved(node: Cluster, tmp_path: Path) -> None:

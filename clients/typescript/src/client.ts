@@ -8,7 +8,7 @@ import {
   type MessageShape,
 } from "@bufbuild/protobuf";
 import { consume, type ConsumeOptions, type Handler } from "./consumer.js";
-import { type Context, loadContext } from "./context.js";
+import { type Context, loadContext, loadCurrentContext } from "./context.js";
 import { Endpoint } from "./endpoint.js";
 import { entryOf, outcomeOf, type PutOptions } from "./entry.js";
 import { BasculeError } from "./error.js";
@@ -51,9 +51,12 @@ export class Client extends Services {
   readonly #publishers = new Set<Publisher>();
   readonly #operations = new Map<DescService, unknown>();
 
-  /** Creates a client for a context file, or without one, for the CLI's current context. */
+  /**
+   * Creates a client for a context file, or without one, for the CLI's current context: that of `BASCULE_CONTEXT`, or
+   * the current saved one, or the default file.
+   */
   static async fromContext(file?: string, options?: ClientOptions): Promise<Client> {
-    return new Client(await loadContext(file), options);
+    return new Client(await (file === undefined ? loadCurrentContext() : loadContext(file)), options);
   }
 
   constructor(context: Context, { attemptMs = 10_000, callMs = 30_000 }: ClientOptions = {}) {

@@ -4,6 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { loadContext } from "../src/context.js";
 import { BasculeError } from "../src/error.js";
 import { findContext } from "../src/lookup.js";
 
@@ -64,4 +65,9 @@ test("an error says where it looked, and never falls back to another context", a
     [undefined, { BASCULE_SESSION_TOKEN: "SECRET" }, /^(?!.*SECRET).*BASCULE_SESSION_TOKEN is set/],
   ];
   for (const [store, variables, message] of rows) assert.match(await find(store, variables), message);
+});
+
+test("loadContext needs a file", async () => {
+  // @ts-expect-error An unset variable must not select the CLI's cluster.
+  await assert.rejects(loadContext(undefined), /file is undefined/);
 });
