@@ -15,13 +15,24 @@ import (
 	"strings"
 )
 
-var contextName = regexp.MustCompile(`^[\w-]{1,64}$`)
+var (
+	contextName = regexp.MustCompile(`^[\w-]{1,64}$`)
+	fileContent = regexp.MustCompile(`-----BEGIN|[\x00-\x1f]`)
+)
 
 // FindContext loads a context as the CLI does. It takes the first of: nameOrPath, the variable BASCULE_CONTEXT, the
 // current saved context, and context.toml in $XDG_CONFIG_HOME/bascule or ~/.config/bascule. Empty values are skipped.
 // A word without "." or "/" is tried as a saved name first, and then as a path.
 func FindContext(nameOrPath string) (Context, error) {
 	word := cmp.Or(nameOrPath, os.Getenv("BASCULE_CONTEXT"))
+	// The word is not shown, since it could be a private key.
+	if fileContent.MatchString(word) {
+		origin := "the context argument"
+		if nameOrPath == "" {
+			origin = "BASCULE_CONTEXT"
+		}
+		return Context{}, unusable(origin, "must be the name or path of a context, but looks like content")
+	}
 	if word != "" && !contextName.MatchString(word) {
 		return LoadContext(word)
 	}

@@ -50,3 +50,16 @@ func TestFindingAContext(t *testing.T) {
 		}
 	}
 }
+
+func TestContentIsRefusedAndNotShown(t *testing.T) {
+	for _, word := range []string{"-----BEGIN SECRET", "-----BEGINSECRET", "a\nSECRET"} {
+		t.Setenv("BASCULE_CONTEXT", word)
+		for argument, origin := range map[string]string{"": "BASCULE_CONTEXT", word: "the context argument"} {
+			_, err := FindContext(argument)
+			text := fmt.Sprint(err)
+			if !strings.Contains(text, origin+" must be") || strings.Contains(text, "SECRET") || failureOf(err).Kind != KindContext {
+				t.Errorf("%q: got %v", word, err)
+			}
+		}
+	}
+}

@@ -8,6 +8,7 @@ import { contextError, parseSettings, parseToml, resolvePath, type Settings, set
 
 const CONTEXT_MAX_BYTES = 64 * 1024;
 const NAME = /^[\w-]{1,64}$/;
+const CONTENT = /-----BEGIN|\p{Cc}/u;
 const ADVICE = "pass the path of a context file, set BASCULE_CONTEXT, or save a context with `bascule context add`";
 
 export interface Found {
@@ -24,6 +25,7 @@ interface Store {
 }
 
 export async function readContext(file: string, home: string): Promise<Found> {
+  refuseContent(file, "`file`");
   return { origin: file, settings: parseSettings(file, await readText(file, file, CONTEXT_MAX_BYTES), home) };
 }
 
@@ -38,6 +40,7 @@ export async function findContext(variables: NodeJS.ProcessEnv, home: string): P
   const store = folder === undefined ? undefined : await readStore(join(folder, "contexts.toml"));
   const word = variables.BASCULE_CONTEXT;
   if (word) {
+    refuseContent(word, "BASCULE_CONTEXT");
     if (!NAME.test(word)) return readContext(await pathOf(word, home), home);
     if (store && Object.hasOwn(store.contexts, word)) return readSaved(store, word, home);
     if (await isFile(word)) return readContext(word, home);
@@ -51,6 +54,11 @@ export async function findContext(variables: NodeJS.ProcessEnv, home: string): P
   const file = join(folder, "context.toml");
   if (await isFile(file)) return readContext(file, home);
   throw noContext(`${join(folder, "contexts.toml")} names no current context, and there is no file ${file}`);
+}
+
+/** The word is not shown, since it could be a private key. */
+function refuseContent(word: string, origin: string): void {
+  if (CONTENT.test(word)) throw contextError(origin, "it looks like content; set it to the path of a context file");
 }
 
 function folderOf({ XDG_CONFIG_HOME, HOME }: NodeJS.ProcessEnv): string | undefined {

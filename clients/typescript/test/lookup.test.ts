@@ -71,3 +71,10 @@ test("loadContext needs a file", async () => {
   // @ts-expect-error An unset variable must not select the CLI's cluster.
   await assert.rejects(loadContext(undefined), /file is undefined/);
 });
+
+test("content in place of a path is refused, and not shown", async () => {
+  for (const word of ["-----BEGIN SECRET", "-----BEGINSECRET", "a\nSECRET"]) {
+    assert.match(await find(SAVED, { BASCULE_CONTEXT: word }), /^(?!.*SECRET).*BASCULE_CONTEXT: it looks like/s);
+    await assert.rejects(loadContext(word), { kind: "context", message: /^(?!.*SECRET).*`file`: it looks like/s });
+  }
+});

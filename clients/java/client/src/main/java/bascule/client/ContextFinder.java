@@ -6,15 +6,22 @@ import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import java.util.TreeSet;
+import java.util.regex.Pattern;
 import org.tomlj.Toml;
 import org.tomlj.TomlTable;
 
 /** Finds the context that the CLI would use. {@code home} is what {@code ~/} stands for. */
 record ContextFinder(Map<String, String> environment, Path home) {
     private static final String NAME = "[\\w-]{1,64}";
+    private static final Pattern CONTENT = Pattern.compile("-----BEGIN|[\\x00-\\x1f]");
 
     Context find(String nameOrPath) {
         String word = nameOrPath.isEmpty() ? variable("BASCULE_CONTEXT") : nameOrPath;
+        // The word is not shown, since it could be a private key.
+        if (CONTENT.matcher(word).find()) {
+            throw BasculeException.context(nameOrPath.isEmpty() ? "BASCULE_CONTEXT" : "the context argument",
+                    "it must be the name or path of a context, but looks like content");
+        }
         if (!word.isEmpty() && !word.matches(NAME)) {
             return load(path(word));
         }

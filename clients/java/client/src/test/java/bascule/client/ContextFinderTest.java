@@ -10,6 +10,7 @@ import java.util.Map;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Tests which context is found. Each names a CA file that is missing, so the error shows which it was. */
 class ContextFinderTest {
@@ -44,5 +45,15 @@ class ContextFinderTest {
         var finder = new ContextFinder(environment, home);
         String message = assertThrows(BasculeException.class, () -> finder.find(argument)).getMessage();
         assertTrue(message.contains(want), message);
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"-----BEGIN SECRET", "-----BEGINSECRET", "a\nSECRET"})
+    void contentIsRefusedAndNotShown(String word, @TempDir Path home) {
+        var finder = new ContextFinder(Map.of("BASCULE_CONTEXT", word), home);
+        Map.of("", "BASCULE_CONTEXT", word, "the context argument").forEach((argument, origin) -> {
+            String message = assertThrows(BasculeException.class, () -> finder.find(argument)).getMessage();
+            assertTrue(message.contains(origin + ": it must be") && !message.contains("SECRET"), message);
+        });
     }
 }
