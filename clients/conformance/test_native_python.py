@@ -116,8 +116,8 @@ def test_named_operations(bascule: Any, client: Any, queue: str) -> None:
 
 
 def test_a_long_poll_outlasts_the_deadlines(bascule: Any, node: Cluster, queue: str) -> None:
-    with bascule.Client(node.context, attempt_timeout=3, call_timeout=3) as client:
-        assert not client.queues.receive_message(queue_name=queue, wait_seconds=4).messages
+    with bascule.Client(node.context, attempt_timeout=10, call_timeout=10) as client:
+        assert not client.queues.receive_message(queue_name=queue, wait_seconds=11).messages
 
 
 def test_only_safe_operations_are_repeated(bascule: Any, start: Starter) -> None:
@@ -200,24 +200,39 @@ def test_cancelling_consume_lets_handlers_finish(run: Any, node: Cluster, queue:
     async def test(client: Any) -> None:
         running, finish = asyncio.Barrier(3), asyncio.Event()
 
-        async def handle(message: Any) -> None:
-            if message.json()["detail"]["fail"] and message.receive_count == 1:
-                raise RuntimeError("once")
+        async def handle(_: Any) -> None:
             await running.wait()
             await finish.wait()
 
-        for fail in (True, False):
-            await client.put(queue, "Test", {"fail": fail})
-        consumer = asyncio.create_task(client.consume(queue, handle, concurrency=2, visibility_timeout=2))
+        for _ in range(2):
+            await client.put(queue, "Test", {})
+        consumer = asyncio.create_task(client.consume(queue, handle, concurrency=2, visibility_timeout=3600))
         await running.wait()
         consumer.cancel()
-        await client.put(queue, "Test", {"fail": False})
+        await client.put(queue, "Test", {})
         finish.set()
         with pytest.raises(asyncio.CancelledError):
             await consumer
 
     run(test)
     wait_until("only the last event is left", lambda: node.counts(queue) == (1, 0))
+
+
+def test_async_consume_goes_on_and_keeps_the_message_if_a_handler_fails(run: Any, node: Cluster, queue: str) -> None:
+    async def test(client: Any) -> None:
+        stop = asyncio.Event()
+
+        async def handle(message: Any) -> None:
+            if message.json()["detail"]["fail"]:
+                await client.put(queue, "Test", {"fail": False})
+                raise RuntimeError("failed")
+            stop.set()
+
+        await client.put(queue, "Test", {"fail": True})
+        await client.consume(queue, handle, stop=stop, visibility_timeout=3600)
+
+    run(test)
+    wait_until("only the failed message is left", lambda: node.counts(queue) == (0, 1))
 
 
 def test_async_consume_stops_and_refuses_a_blocking_handler(run: Any, node: Cluster, queue: str) -> None:

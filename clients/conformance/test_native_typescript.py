@@ -123,8 +123,8 @@ def test_named_operations(node: Cluster, queue: str) -> None:
 
 
 def test_a_long_poll_may_outlast_an_attempt(node: Cluster, queue: str) -> None:
-    script = "await client.queues.receiveMessage({ queueName: queue, waitSeconds: 4 });"
-    check(script, node.context, queue, attemptMs=3000)
+    script = "await client.queues.receiveMessage({ queueName: queue, waitSeconds: 11 });"
+    check(script, node.context, queue, attemptMs=10_000)
 
 
 def test_a_named_read_is_repeated_after_an_unknown_outcome(start: Starter) -> None:
