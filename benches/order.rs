@@ -25,6 +25,7 @@ const LIMIT: Duration = Duration::from_secs(600);
 const SAMPLES: usize = 5;
 const PUTS_PER_NODE: usize = 250;
 const WINDOW_SECONDS: u64 = 60;
+const WINDOWS: u64 = 9;
 const TOKENS_PER_SECOND: u64 = 4_000;
 const PARTS: [&str; 4] = ["deliveries", "puts", "blocked", "tokens"];
 const DELIVERIES: [(&str, With, u64); 3] = [
@@ -189,10 +190,12 @@ async fn blocked((mut nodes, receiver): (Nodes, Receiver)) -> Outcome {
 }
 
 /// Prints the size of a node's tables during each window. The events match no rule, so only their tokens are stored.
+/// Expired tokens leave the disk at a compaction, so sizes are compared over three windows at a time.
 async fn tokens(nodes: Nodes) -> Outcome {
     let (node, mut ticks) = (nodes.node(1)?, tokio::time::interval(Duration::from_secs(1)));
     command::run_json(node, &["bus", "update", "default", "--deduplication-seconds", &WINDOW_SECONDS.to_string()])?;
-    for window in 1..=4 {
+    let mut sizes = Vec::new();
+    for window in 1..=WINDOWS {
         let (began, mut most) = (Instant::now(), 0);
         for _ in 0..WINDOW_SECONDS {
             ticks.tick().await;
@@ -205,7 +208,10 @@ async fn tokens(nodes: Nodes) -> Outcome {
             "window {window} ({seconds} s): {tokens} tokens so far, tables of up to {} MB",
             most / 1_000_000
         )?;
+        sizes.push(most);
     }
+    let peaks: Vec<u64> = sizes.chunks(3).filter_map(|three| three.iter().copied().max()).collect();
+    ensure!(peaks[2] <= peaks[1] + peaks[1] / 5, "the tables keep growing: {peaks:?} bytes in each three windows");
     nodes.end()
 }
 
