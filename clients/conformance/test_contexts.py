@@ -6,10 +6,8 @@ from pathlib import Path
 import pytest
 from conftest import Starter
 
-from drivers import LANGUAGE, codes, entry, failure
+from drivers import codes, entry, failure
 from nodes import Cluster
-
-pytestmark = pytest.mark.skipif(LANGUAGE == "rust", reason="the Rust client takes PEM text, and reads no files")
 
 GOOD = 'endpoint = "{endpoint}"\nca = "authority.pem"\ncertificate = "operator.pem"\nkey = "operator.key"\n'
 

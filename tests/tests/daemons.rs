@@ -49,6 +49,7 @@ mod releases;
 mod replay;
 mod role_tokens;
 mod rotation;
+mod rust_client;
 mod seal;
 mod segment_log;
 mod sequences;

@@ -5,7 +5,13 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
-use protox::prost_reflect::{DescriptorPool, MethodDescriptor};
+use protox::prost_reflect::{DescriptorPool, FieldDescriptor, MethodDescriptor};
+
+/// The first words of the operations that change nothing, if they have no `request_id`.
+const READ_VERBS: [&str; 11] =
+    ["can", "describe", "explain", "filter", "get", "list", "lookup", "read", "search", "simulate", "try"];
+/// Only its comment tells whether a `request_id` protects a change or just names the call. Other wordings count as no.
+const PROTECTING_COMMENTS: [&str; 3] = ["Optional idempotency key", "Idempotency key", "Makes the call idempotent for"];
 
 /// Writes the lists to `out`.
 pub fn generate(out: &Path, descriptors: &[u8]) -> Result<(), Box<dyn Error>> {
@@ -55,12 +61,14 @@ fn route(method: &MethodDescriptor) -> String {
 fn request_traits(method: &MethodDescriptor) -> String {
     let [request, response] = message_paths(method, "crate");
     let (service, name) = (method.parent_service().full_name(), method.name());
+    let is_repeatable = repeat_condition(method);
     let mut code = format!(
         "impl UnaryRequest for {request} {{
             type Response = {response};
             const SERVICE: &'static str = \"{service}\";
             const OPERATION: &'static str = \"{name}\";
             const PATH: &'static str = \"/{service}/{name}\";
+            fn is_repeatable(&self) -> bool {{ {is_repeatable} }}
         }}\n"
     );
     if ["request_id", "validate_only"].iter().all(|field| method.input().get_field_by_name(field).is_some()) {
@@ -72,6 +80,26 @@ fn request_traits(method: &MethodDescriptor) -> String {
         );
     }
     code
+}
+
+/// Returns the expression that says whether a request of `method` is safe to repeat after an unknown outcome.
+fn repeat_condition(method: &MethodDescriptor) -> &'static str {
+    let (request, response, name) = (method.input(), method.output(), snake_case(method.name()));
+    let Some(id) = request.get_field_by_name("request_id") else {
+        let has_read_verb = name.split('_').next().is_some_and(|verb| READ_VERBS.contains(&verb));
+        return if has_read_verb || request.get_field_by_name("allow_stale").is_some() { "true" } else { "false" };
+    };
+    // A repeat could succeed without the secret that the lost response had.
+    let has_secret = response.fields().any(|it| it.name().split('_').any(|word| matches!(word, "secret" | "token")));
+    if protects(&id) && !has_secret { "!self.request_id.is_empty()" } else { "false" }
+}
+
+fn protects(request_id: &FieldDescriptor) -> bool {
+    let file = request_id.parent_file();
+    let Some(source) = &file.file_descriptor_proto().source_code_info else { return false };
+    let location = source.location.iter().find(|location| location.path.as_slice() == request_id.path());
+    let comment = location.map_or("", |location| location.leading_comments().trim_start());
+    PROTECTING_COMMENTS.iter().any(|start| comment.starts_with(*start))
 }
 
 /// Converts `PutRule` to `put_rule`.

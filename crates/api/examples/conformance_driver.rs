@@ -1,25 +1,17 @@
 //! Lets the conformance suite use the Rust client. `clients/conformance/README.md` has the protocol.
-//!
-//! The client reads no files, so this program reads the suite's context files itself.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::path::Path;
+use std::io::{self, Write};
 use std::sync::Arc;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use bascule_api::client::consumer::ConsumeOptions;
-use bascule_api::client::credentials::CredentialFiles;
 use bascule_api::client::endpoints::Endpoints;
 use bascule_api::client::retry::Repeat;
 use bascule_api::client::subscription::{Following, Subscription};
-use bascule_api::client::{Context, Deadlines, Session};
+use bascule_api::client::{Client, Deadlines, Session};
 use bascule_api::error::Error;
 use bascule_api::reasons::Reason;
 use bascule_api::v1::{DescribeQueueRequest, PutEventsRequest, PutEventsRequestEntry, QueueMessage};
-use bascule_model::ambient::{Clock, Entropy, NoEntropy};
-use bascule_model::time::{BootMillis, Millis};
 use serde_json::{Value, json};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
@@ -27,26 +19,6 @@ use tokio::time::timeout;
 use tonic::Status;
 
 type Fatal = Box<dyn std::error::Error + Send + Sync>;
-
-/// The system's randomness and time.
-struct System;
-
-impl Entropy for System {
-    fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
-        File::open("/dev/urandom").and_then(|mut file| file.read_exact(buffer)).map_err(|_| NoEntropy)
-    }
-}
-
-impl Clock for System {
-    fn wall(&self) -> Millis {
-        Millis(u64::try_from(UNIX_EPOCH.elapsed().unwrap_or_default().as_millis()).unwrap_or(u64::MAX))
-    }
-
-    // It only orders the nodes, so a jump does no harm.
-    fn boot(&self) -> BootMillis {
-        BootMillis(self.wall().0)
-    }
-}
 
 struct Driver {
     endpoints: Endpoints,
@@ -199,25 +171,6 @@ fn failure(error: &Error) -> Value {
     json!({ "error": { "kind": kind, "reason": reason, "message": error.to_string(), "outcome_unknown": unknown } })
 }
 
-/// Reads a context file in which each value is also valid JSON, as in those that the suite and `basculed` write.
-fn read_contexts(file: &Path) -> Result<(Vec<Context>, CredentialFiles), Fatal> {
-    let content = fs::read_to_string(file)?;
-    let mut values: BTreeMap<&str, Value> = BTreeMap::new();
-    for (key, value) in content.lines().filter_map(|line| line.split_once(" = ")) {
-        values.insert(key, serde_json::from_str(value)?);
-    }
-    let path =
-        |key: &str| file.parent().unwrap_or(file).join(values.get(key).and_then(Value::as_str).unwrap_or_default());
-    let files = CredentialFiles { ca: path("ca"), cert: path("certificate"), key: path("key") };
-    let (ca, cert, key) = (fs::read(&files.ca)?, fs::read(&files.cert)?, fs::read(&files.key)?);
-    let endpoints: Vec<String> = match values.get("endpoint") {
-        Some(Value::String(endpoint)) => vec![endpoint.clone()],
-        other => serde_json::from_value(other.cloned().unwrap_or_default())?,
-    };
-    let context = |endpoint| Context { endpoint, ca: ca.clone(), cert: cert.clone(), key: key.clone() };
-    Ok((endpoints.into_iter().map(context).collect(), files))
-}
-
 #[tokio::main]
 async fn main() -> Result<(), Fatal> {
     let given: Vec<String> = std::env::args().skip(1).collect();
@@ -225,10 +178,15 @@ async fn main() -> Result<(), Fatal> {
         return Err("usage: conformance_driver CONTEXT_FILE ATTEMPT_MS CALL_MS".into());
     };
     let deadlines = Deadlines { attempt_ms: attempt_ms.parse()?, call_ms: call_ms.parse()? };
-    let (contexts, files) = read_contexts(Path::new(file))?;
-    let endpoints = Endpoints::new(&contexts, Arc::new(System), Arc::new(System))?
-        .with_deadlines(deadlines)
-        .with_credential_files(files);
+    let endpoints = match Client::from_context(file) {
+        Ok(client) => client.endpoints().clone().with_deadlines(deadlines),
+        Err(error) => {
+            let error =
+                json!({ "kind": "context", "reason": "", "message": error.to_string(), "outcome_unknown": false });
+            writeln!(io::stdout(), "{}", json!({ "error": error }))?;
+            return Err("the context cannot be used".into());
+        }
+    };
     let mut driver = Driver {
         endpoints,
         deadlines,

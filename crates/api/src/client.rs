@@ -1,8 +1,8 @@
 //! The Rust client: an mTLS channel with deadlines and with retries that honour the server's hints.
 //!
-//! In: an endpoint, PEM certificate, key and CA, and a source of randomness.
-//! Out: a [`Session`] with one stub per service, and [`Session::call`] that retries.
-//! Never: reads files other than its [`credentials`], connects without TLS, omits a deadline (except on [`subscription`] and [`tail`] streams), or
+//! In: the CLI's context; or an endpoint, PEM certificate, key and CA, and a source of randomness.
+//! Out: a [`Client`] for applications; a [`Session`] with one stub per service, and [`Session::call`] that retries.
+//! Never: writes a file, connects without TLS, omits a deadline (except on [`subscription`] and [`tail`] streams), or
 //! retries a publish that may have succeeded.
 
 use std::fmt;
@@ -24,13 +24,17 @@ use crate::limits::{
 };
 use crate::unary::{self, AnyRequest, AnyResponse};
 
+mod application;
 mod audit;
 mod backup;
 mod batches;
+pub mod buffered;
 pub mod consumer;
 pub mod credentials;
 pub mod endpoints;
+pub mod event;
 pub mod failover;
+pub mod lookup;
 pub mod publisher;
 pub mod put;
 mod put_stream;
@@ -40,6 +44,7 @@ pub mod subscription;
 pub mod tail;
 mod wire;
 
+pub use application::Client;
 pub use wire::{Envelope, Wire};
 
 /// A server's address and the client's credentials.

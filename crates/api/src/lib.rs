@@ -2,13 +2,14 @@
 //!
 //! In: `.proto` files at build time; a [`status::Refusal`] or a gRPC status at run time.
 //! Out: servers' and clients' stubs, a descriptor set for reflection, and (feature `client`) a connected session.
-//! Never: makes decisions about requests, accesses files, or exposes secrets in `Debug` output or errors.
+//! Never: makes decisions about requests, writes files, or exposes secrets in `Debug` output or errors.
 
 pub mod backup;
 #[cfg(any(feature = "client", test))]
 pub mod client;
 pub mod cloudtrail;
 pub mod error;
+pub mod field_search;
 pub mod fields;
 pub mod json;
 pub mod limits;

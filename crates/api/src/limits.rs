@@ -14,6 +14,13 @@ pub const MESSAGE_TEXT_MAX_BYTES: usize = 512;
 /// which some gRPC libraries limit to 8 KiB.
 pub const DETAILS_TEXT_MAX_BYTES: usize = 4_800;
 
+/// Maximum size of a context file, and of the file of saved contexts.
+pub const CONTEXT_FILE_MAX_BYTES: usize = 64 * 1024;
+/// Maximum length of the name of a saved context.
+pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
+/// Maximum size of a file with certificates or a key.
+pub const PEM_FILE_MAX_BYTES: usize = 1024 * 1024;
+
 /// Longest time to open a connection.
 pub const CONNECT_MAX_MS: u64 = 5_000;
 /// Default deadline of one attempt.
@@ -22,6 +29,8 @@ pub const ATTEMPT_DEADLINE_MS: u64 = 10_000;
 pub const CALL_DEADLINE_MS: u64 = 30_000;
 /// Longest deadline of one attempt that a caller may ask for.
 pub const ATTEMPT_DEADLINE_MAX_MS: u64 = 60_000;
+/// Longest time that ReceiveMessage waits for a message.
+pub const LONG_POLL_MAX_MS: u64 = 20_000;
 /// Idle time after which the client sends a keepalive ping.
 pub const KEEPALIVE_INTERVAL_MS: u64 = 20_000;
 /// Timeout of a keepalive ping.
@@ -47,6 +56,8 @@ pub const PUBLISHER_OPEN_MAX_CALLS: usize = 16;
 pub const PUT_STREAM_REOPEN_MS: u64 = 5_000;
 /// Capacity of a publisher's queue. Callers wait when it is full.
 pub const PUBLISHER_WAITING_MAX_ENTRIES: usize = 1_024;
+/// Maximum size of a buffered publisher's events that have no result yet. Callers wait when it is reached.
+pub const PUBLISHER_PENDING_MAX_BYTES: usize = 32 * 1024 * 1024;
 
 /// The maximum number of attempts, including the first.
 pub const ATTEMPTS_MAX_COUNT: u32 = 4;
@@ -62,6 +73,8 @@ pub const BACKOFF_FIRST_MS: u64 = 100;
 pub const BACKOFF_MAX_MS: u64 = 5_000;
 /// Maximum retry delay that a server may request. If it requests more, the call fails.
 pub const RETRY_AFTER_MAX_MS: u64 = 20_000;
+/// How many messages a subscription prefetches by default.
+pub const SUBSCRIBE_CREDITS_DEFAULT_COUNT: u32 = 10;
 /// Maximum number of outstanding messages on one Subscribe stream.
 pub const SUBSCRIBE_CREDITS_MAX_COUNT: u32 = 1_000;
 /// Maximum number of messages that a subscription buffers beyond its credit. Each reconnect can add one.

@@ -24,6 +24,11 @@ pub trait UnaryRequest: Message + Send + Sync + Sized + 'static {
     const OPERATION: &'static str;
     /// The HTTP path, such as `/bascule.v1.Rules/PutRule`.
     const PATH: &'static str;
+
+    /// Whether it is safe to repeat after an unknown outcome: a read, or a change that its request id protects.
+    fn is_repeatable(&self) -> bool {
+        false
+    }
 }
 
 /// The request of an operation that makes a change.

@@ -33,9 +33,17 @@ pub(super) async fn publish<R>(
     queue: &mpsc::Sender<Queued<R>>,
     entry: PutEventsRequestEntry,
 ) -> Result<R, PublishError> {
+    enqueue(queue, entry).await?.await.map_err(|_| PublishError::Closed)
+}
+
+/// Waits only for room in the queue.
+pub(super) async fn enqueue<R>(
+    queue: &mpsc::Sender<Queued<R>>,
+    entry: PutEventsRequestEntry,
+) -> Result<oneshot::Receiver<R>, PublishError> {
     let (told, answer) = oneshot::channel();
     queue.send(Queued { entry, told: Some(told), is_alone: false }).await.map_err(|_| PublishError::Closed)?;
-    answer.await.map_err(|_| PublishError::Closed)
+    Ok(answer)
 }
 
 /// The request takes the way of the entries, so that those before it still fail.

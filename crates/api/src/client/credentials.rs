@@ -7,9 +7,9 @@ use std::path::{Path, PathBuf};
 use bascule_model::time::BootMillis;
 
 use crate::client::Context;
+use crate::limits::PEM_FILE_MAX_BYTES;
 
 const CHECK_INTERVAL_MS: u64 = 1_000;
-const FILE_LIMIT_BYTES: u64 = 1 << 20;
 
 /// The PEM files behind a [`Context`]. See [`super::endpoints::Endpoints::with_credential_files`].
 #[derive(Debug, Clone)]
@@ -57,6 +57,6 @@ fn read(path: &Path) -> Option<Vec<u8>> {
     // Opening a pipe would block.
     path.metadata().ok().filter(Metadata::is_file)?;
     let mut bytes = Vec::new();
-    File::open(path).ok()?.take(FILE_LIMIT_BYTES).read_to_end(&mut bytes).ok()?;
+    File::open(path).ok()?.take(PEM_FILE_MAX_BYTES as u64).read_to_end(&mut bytes).ok()?;
     Some(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes).to_vec())
 }

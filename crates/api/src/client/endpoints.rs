@@ -38,7 +38,7 @@ pub struct Endpoints {
     turn: Arc<AtomicUsize>,
     clock: Arc<dyn Clock>,
     pub(super) entropy: Arc<dyn Entropy>,
-    deadlines: Deadlines,
+    pub(super) deadlines: Deadlines,
     pub(super) schedule: Schedule,
     /// How long a put tries to learn an unknown outcome.
     pub(super) resolve_ms: u64,

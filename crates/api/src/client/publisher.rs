@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use crate::client::batches::{self, Batches, EntryReply, Queued};
 use crate::client::endpoints::Endpoints;
@@ -26,7 +26,7 @@ pub enum PublishError {
     Closed,
 }
 
-type PublishReply = Result<PutEventsResultEntry, PublishError>;
+pub(super) type PublishReply = Result<PutEventsResultEntry, PublishError>;
 
 /// A handle for publishing events. Cheap to clone; clones share batches.
 #[derive(Debug, Clone)]
@@ -57,6 +57,14 @@ impl Publisher {
     /// Fails with [`PublishError::Call`] if [`Endpoints::put_events`] fails, or with [`PublishError::Closed`].
     pub async fn publish(&self, entry: PutEventsRequestEntry) -> PublishReply {
         batches::publish(&self.entries, entry).await?
+    }
+
+    /// Like [`Self::publish`], but returns once the entry has its place in the order.
+    pub(super) async fn enqueue(
+        &self,
+        entry: PutEventsRequestEntry,
+    ) -> Result<oneshot::Receiver<PublishReply>, PublishError> {
+        batches::enqueue(&self.entries, entry).await
     }
 
     /// Lets the entries of an ordering key be sent again, after one of them has failed.

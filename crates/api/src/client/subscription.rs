@@ -30,11 +30,13 @@ use crate::v1::{QueueMessage, SettledReceipt, SubscribeAck, SubscribeExtend, Sub
 
 mod buffer;
 mod credit;
+mod message;
 mod nodes;
 mod receipts;
 mod task;
 
 use buffer::SubscriptionBuffer;
+pub use message::Message;
 pub(super) use nodes::Nodes;
 pub(super) use receipts::Receipts;
 use task::Shared;
@@ -171,6 +173,15 @@ impl Subscription {
                 return Ok(*message);
             }
         }
+    }
+
+    /// Like [`Subscription::message`], but the message can acknowledge itself. This method is cancel-safe.
+    ///
+    /// # Errors
+    /// Fails like [`Subscription::next`].
+    pub async fn receive(&mut self) -> Result<Message, Error> {
+        let message = self.message().await?;
+        Ok(Message { message, receipts: self.receipts() })
     }
 
     /// Deletes messages. [`Heard::Settled`] reports the result for each.

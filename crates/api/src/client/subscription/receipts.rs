@@ -62,6 +62,17 @@ impl Receipts {
         answer
     }
 
+    /// Sets how long a message stays hidden, with retries that outlast an election.
+    pub(super) async fn hide(&self, handle: &str, seconds: u32) -> Result<(), Error> {
+        let time = Stopwatch::start();
+        loop {
+            match self.extend(handle, seconds).await {
+                Err(error) if is_transient(&error) && time.ms() < CALL_DEADLINE_MS => {}
+                result => return result,
+            }
+        }
+    }
+
     /// Returns a message that the application never saw. If that fails, it comes back after its timeout.
     pub(super) async fn release(&self, handle: &str) {
         let request = AnyRequest::new(ChangeMessageVisibilityRequest { unread: true, ..self.change(handle) });
