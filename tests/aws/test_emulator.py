@@ -15,6 +15,12 @@ from harness.daemon import ANY_PORT, ISOLATION, Daemon
 RESET, RECORDED = "/_bascule/reset", "/_bascule/recorded"
 MADE_UP = {"AccessKeyId": "test", "SecretAccessKey": "test"}
 OTHER_ACCOUNT = {"AccessKeyId": "111122223333"}
+OAUTH = {"ClientParameters": {"ClientID": "a", "ClientSecret": "b"}, "HttpMethod": "POST"}
+PLAIN_OAUTH = {
+    "Name": "plain",
+    "AuthorizationType": "OAUTH_CLIENT_CREDENTIALS",
+    "AuthParameters": {"OAuthParameters": OAUTH | {"AuthorizationEndpoint": "http://127.0.0.1:1/"}},
+}
 
 
 @pytest.fixture(scope="module")
@@ -53,10 +59,15 @@ def test_the_emulator_still_checks_issued_keys(emulator):
         emulator.client("events", user).list_rules()
 
 
-def test_global_services_accept_us_east_1(emulator):
-    assert emulator.client("sts", region_name="us-east-1").get_caller_identity()["Account"] == emulator.account
-    with refused("InvalidSignatureException", "eu-central-1"):
-        emulator.client("events", region_name="us-east-1").list_rules()
+def test_a_node_with_a_region_keeps_it(daemon, emulator):
+    assert ":eu-central-1:" in emulator.client("events", region_name="us-east-1").describe_event_bus()["Arn"]
+    with refused("InvalidSignatureException", daemon.region):
+        daemon.client("events", region_name="eu-west-1").list_rules()
+
+
+def test_global_services_accept_us_east_1(tmp_path):
+    with Daemon(tmp_path, "--set", "node.region=eu-central-1") as daemon:
+        assert daemon.client("sts", region_name="us-east-1").get_caller_identity()["Account"] == daemon.account
 
 
 def test_accounts_are_created_on_first_use_and_isolated(daemon, events):
@@ -69,7 +80,7 @@ def test_accounts_are_created_on_first_use_and_isolated(daemon, events):
 
 def test_a_production_node_accepts_no_development_keys(tmp_path):
     with Daemon(tmp_path, groups=12) as daemon:
-        user = daemon.user()
+        user = daemon.user({"Action": "events:CreateConnection", "Resource": "*"})
     settings = {"node.data": "data", "keys.root": "keys/root.key", "tls.folder": "pki"}
     settings = {key: str(daemon.folder / path) for key, path in settings.items()}
     settings |= {"node.region": daemon.region, "node.account": daemon.account}
@@ -85,6 +96,8 @@ def test_a_production_node_accepts_no_development_keys(tmp_path):
                     daemon.endpoint = f"https://{ready['aws']}"
                     assert daemon.client("sts", user).get_caller_identity()["Arn"] == user["Arn"]
                     assert daemon.send(b"", {}, RESET).status == 404
+                    with refused("ValidationException", "delivery.allow_http"):
+                        daemon.client("events", user).create_connection(**PLAIN_OAUTH)
                     for keys in (daemon.keys, daemon.keys | OTHER_ACCOUNT, MADE_UP):
                         with refused("InvalidClientTokenId"):
                             daemon.client("sts", keys).get_caller_identity()

@@ -2,6 +2,7 @@
 
 import json
 import os
+import sys
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -10,7 +11,17 @@ import pytest
 
 from containers import Image
 from podman import LIMITS, Podman
-from support import ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+
+ROUND_TRIP = """import boto3, json
+session = boto3.Session("test", "test", region_name="eu-west-1")
+sqs, events = (session.client(name, endpoint_url="http://127.0.0.1:4566") for name in ("sqs", "events"))
+url = sqs.create_queue(QueueName="q")["QueueUrl"]
+events.put_rule(Name="r", EventPattern='{"source":["aws.s3"]}', RoleArn="arn:aws:iam::000000000000:role/any")
+events.put_targets(Rule="r", Targets=[{"Id": "q", "Arn": "arn:aws:sqs:eu-west-1:000000000000:q"}])
+events.put_events(Entries=[{"Source": "aws.s3", "DetailType": "Object Created", "Detail": "{}"}])
+event = json.loads(sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20)["Messages"][0]["Body"])
+print(event["source"], event["region"])"""
 
 
 @pytest.fixture
@@ -37,6 +48,14 @@ def test_the_image_routes_an_event_as_its_user(image: Image, podman: Podman) -> 
     expect_event(bascule, put_event(bascule))
     podman("stop", "--time=60", "node")
     assert podman("inspect", "--format={{.State.ExitCode}}", "node") == "0\n"
+
+
+def test_the_emulator_serves_plain_http_on_a_published_port(image: Image, podman: Podman) -> None:
+    name = "localhost/bascule:" + image.settings["Labels"]["org.opencontainers.image.version"]
+    [line] = [it for it in (TREE / "docs/emulator.md").read_text().splitlines() if it.startswith("docker run ")]
+    podman(*[name if word.startswith("localhost/bascule:") else word for word in line.split()[1:]])
+    wait_for("the emulator is healthy", lambda: succeeds(*podman.command("podman", "healthcheck", "run", "bascule")))
+    assert run(*podman.command(sys.executable, "-c", ROUND_TRIP)) == "aws.s3 eu-west-1\n"
 
 
 def test_the_compose_service_initializes_only_once(release_file: ReleaseFile, image: Image, podman: Podman) -> None:

@@ -116,6 +116,7 @@ ALWAYS: dict[str, Values] = {
     "source": ["shop"],
     "detail_type": ["order", "order", "checked"],
     "event_pattern": [EVERY_EVENT, EVERY_EVENT, '{"detail":{"card":[{"exists":true}]}}'],
+    "SearchEvents.schedule": [""],
     "TryPattern.event_pattern": [EVERY_EVENT, '{"detail":{"card":[1]}}'],
     "content": lambda d: json.dumps(json.loads(SCHEMA) | {"title": d.text}),
     "Schedules.schedule_expression": lambda d: d.random.choice(["rate(1 minute)", f"at({d.pools.start_time[:19]})"]),

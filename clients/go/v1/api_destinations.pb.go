@@ -214,7 +214,7 @@ type ApiDestination struct {
 	State ApiDestinationState `protobuf:"varint,8,opt,name=state,proto3,enum=bascule.v1.ApiDestinationState" json:"state,omitempty"`
 	// ARN of the connection that authorizes its requests.
 	ConnectionArn string `protobuf:"bytes,4,opt,name=connection_arn,json=connectionArn,proto3" json:"connection_arn,omitempty"`
-	// HTTPS URL, at most 2,048 characters; each `*` in its path is filled by a path parameter of the target.
+	// URL, at most 2,048 characters; each `*` in its path is filled by a path parameter of the target.
 	InvocationEndpoint string `protobuf:"bytes,5,opt,name=invocation_endpoint,json=invocationEndpoint,proto3" json:"invocation_endpoint,omitempty"`
 	// Method of its requests.
 	HttpMethod HttpMethod `protobuf:"varint,6,opt,name=http_method,json=httpMethod,proto3,enum=bascule.v1.HttpMethod" json:"http_method,omitempty"`
@@ -348,7 +348,8 @@ type CreateApiDestinationRequest struct {
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// ARN of a connection of the same account, 1 to 1,600 characters. Required.
 	ConnectionArn string `protobuf:"bytes,3,opt,name=connection_arn,json=connectionArn,proto3" json:"connection_arn,omitempty"`
-	// HTTPS URL, 1 to 2,048 characters, without user information; `*` in the path marks a path parameter. Required.
+	// URL, 1 to 2,048 characters, without user information; `*` in the path marks a path parameter. It uses HTTPS, unless
+	// the nodes' `delivery.allow_http` has its address. Required.
 	InvocationEndpoint string `protobuf:"bytes,4,opt,name=invocation_endpoint,json=invocationEndpoint,proto3" json:"invocation_endpoint,omitempty"`
 	// Method of its requests. Required.
 	HttpMethod HttpMethod `protobuf:"varint,5,opt,name=http_method,json=httpMethod,proto3,enum=bascule.v1.HttpMethod" json:"http_method,omitempty"`
@@ -623,7 +624,7 @@ type UpdateApiDestinationRequest struct {
 	Description *string `protobuf:"bytes,2,opt,name=description,proto3,oneof" json:"description,omitempty"`
 	// ARN of a connection, 1 to 1,600 characters.
 	ConnectionArn *string `protobuf:"bytes,3,opt,name=connection_arn,json=connectionArn,proto3,oneof" json:"connection_arn,omitempty"`
-	// HTTPS URL, 1 to 2,048 characters.
+	// URL, 1 to 2,048 characters.
 	InvocationEndpoint *string `protobuf:"bytes,4,opt,name=invocation_endpoint,json=invocationEndpoint,proto3,oneof" json:"invocation_endpoint,omitempty"`
 	// Unspecified leaves the method as it is.
 	HttpMethod HttpMethod `protobuf:"varint,5,opt,name=http_method,json=httpMethod,proto3,enum=bascule.v1.HttpMethod" json:"http_method,omitempty"`

@@ -585,7 +585,7 @@ type ExplainEventResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Its id, a UUID in lower case.
 	EventId string `protobuf:"bytes,1,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// ARN of the bus.
+	// ARN of the bus, or of the group of schedules.
 	EventBusArn string `protobuf:"bytes,2,opt,name=event_bus_arn,json=eventBusArn,proto3" json:"event_bus_arn,omitempty"`
 	// The answer in short. With several targets it is about the one that fared worst, in its newest delivery.
 	Diagnosis *Diagnosis `protobuf:"bytes,3,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
@@ -948,7 +948,7 @@ func (x *EventOrigin) GetCallId() string {
 // The delivery of an event to one target.
 type ExplainedDelivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the rule. This and the next two are empty if the target was removed before its names were recorded.
+	// Name of the rule or schedule. This and the next two are empty if the target was removed before its names were recorded.
 	RuleName string `protobuf:"bytes,1,opt,name=rule_name,json=ruleName,proto3" json:"rule_name,omitempty"`
 	// Id of the target.
 	TargetId string `protobuf:"bytes,2,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
@@ -1382,6 +1382,10 @@ type SearchEventsRequest struct {
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	// Only events that a validator found invalid, in any mode.
 	InvalidOnly bool `protobuf:"varint,7,opt,name=invalid_only,json=invalidOnly,proto3" json:"invalid_only,omitempty"`
+	// Only events that match this pattern, at most 4,096 characters. Needs `bascule:GetEvent` and feature level 3.
+	EventPattern string `protobuf:"bytes,8,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
+	// For a group of schedules: only the runs of the schedule with this name.
+	Schedule string `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
 	// Maximum items per page: 1 to 100; 0 means 100.
 	PageSize uint32 `protobuf:"varint,14,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's `next_page_token`, with the same filters; empty for the first page.
@@ -1469,6 +1473,20 @@ func (x *SearchEventsRequest) GetInvalidOnly() bool {
 	return false
 }
 
+func (x *SearchEventsRequest) GetEventPattern() string {
+	if x != nil {
+		return x.EventPattern
+	}
+	return ""
+}
+
+func (x *SearchEventsRequest) GetSchedule() string {
+	if x != nil {
+		return x.Schedule
+	}
+	return ""
+}
+
 func (x *SearchEventsRequest) GetPageSize() uint32 {
 	if x != nil {
 		return x.PageSize
@@ -1490,6 +1508,8 @@ type SearchEventsResponse struct {
 	Events []*RecentEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// How complete the history is.
 	Coverage *HistoryCoverage `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
+	// Whether the events were compared with a pattern. Nodes of release 0.3.0 ignore `event_pattern`.
+	PatternApplied bool `protobuf:"varint,3,opt,name=pattern_applied,json=patternApplied,proto3" json:"pattern_applied,omitempty"`
 	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1538,6 +1558,13 @@ func (x *SearchEventsResponse) GetCoverage() *HistoryCoverage {
 		return x.Coverage
 	}
 	return nil
+}
+
+func (x *SearchEventsResponse) GetPatternApplied() bool {
+	if x != nil {
+		return x.PatternApplied
+	}
+	return false
 }
 
 func (x *SearchEventsResponse) GetNextPageToken() string {
@@ -1739,7 +1766,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x05found\x18\x03 \x01(\tB\x03\x80\x01\x01R\x05found\"q\n" +
 	"\x0fHistoryCoverage\x12J\n" +
 	"\x13complete_since_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x11completeSinceTime\x12\x12\n" +
-	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xab\x03\n" +
+	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xf8\x03\n" +
 	"\x13SearchEventsRequest\x12*\n" +
 	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1c\n" +
 	"\x06source\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
@@ -1749,13 +1776,16 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
 	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12!\n" +
-	"\finvalid_only\x18\a \x01(\bR\vinvalidOnly\x12&\n" +
+	"\finvalid_only\x18\a \x01(\bR\vinvalidOnly\x12)\n" +
+	"\revent_pattern\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x12 \n" +
+	"\bschedule\x18\t \x01(\tB\x04\xf0\xc1\x18\x01R\bschedule\x12&\n" +
 	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xb7\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xe0\x01\n" +
 	"\x14SearchEventsResponse\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.bascule.v1.RecentEventR\x06events\x127\n" +
-	"\bcoverage\x18\x02 \x01(\v2\x1b.bascule.v1.HistoryCoverageR\bcoverage\x125\n" +
+	"\bcoverage\x18\x02 \x01(\v2\x1b.bascule.v1.HistoryCoverageR\bcoverage\x12'\n" +
+	"\x0fpattern_applied\x18\x03 \x01(\bR\x0epatternApplied\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xc4\x02\n" +
 	"\vRecentEvent\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12?\n" +

@@ -30,7 +30,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Says what became of recent events. Any node answers, after asking all others. Both operations need
-// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2.
+// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2. With
+// `schedule-group/NAME` in place of a bus, they are about the runs of that group's schedules, and need the right on it.
 type EventHistoryClient interface {
 	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown
 	// id is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. The event's text and
@@ -73,7 +74,8 @@ func (c *eventHistoryClient) SearchEvents(ctx context.Context, in *SearchEventsR
 // for forward compatibility.
 //
 // Says what became of recent events. Any node answers, after asking all others. Both operations need
-// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2.
+// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2. With
+// `schedule-group/NAME` in place of a bus, they are about the runs of that group's schedules, and need the right on it.
 type EventHistoryServer interface {
 	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown
 	// id is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. The event's text and

@@ -107,6 +107,9 @@ type Validator struct {
 	SchemaVersion uint32 `protobuf:"varint,7,opt,name=schema_version,json=schemaVersion,proto3" json:"schema_version,omitempty"`
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode" json:"mode,omitempty"`
+	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
+	// uuid. Needs feature level 3.
+	EnforceFormats bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3" json:"enforce_formats,omitempty"`
 	// The version of the schema that applies now; 0 if none does.
 	CurrentVersion uint32 `protobuf:"varint,21,opt,name=current_version,json=currentVersion,proto3" json:"current_version,omitempty"`
 	// Why no event can be valid, if its schema or that version was deleted.
@@ -214,6 +217,13 @@ func (x *Validator) GetMode() ValidationMode {
 	return ValidationMode_VALIDATION_MODE_UNSPECIFIED
 }
 
+func (x *Validator) GetEnforceFormats() bool {
+	if x != nil {
+		return x.EnforceFormats
+	}
+	return false
+}
+
 func (x *Validator) GetCurrentVersion() uint32 {
 	if x != nil {
 		return x.CurrentVersion
@@ -269,6 +279,9 @@ type CreateValidatorRequest struct {
 	SchemaVersion uint32 `protobuf:"varint,7,opt,name=schema_version,json=schemaVersion,proto3" json:"schema_version,omitempty"`
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode" json:"mode,omitempty"`
+	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
+	// uuid. Needs feature level 3.
+	EnforceFormats bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3" json:"enforce_formats,omitempty"`
 	// At most 50 tags. Setting them also needs `events:TagResource`.
 	Tags map[string]string `protobuf:"bytes,17,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
@@ -363,6 +376,13 @@ func (x *CreateValidatorRequest) GetMode() ValidationMode {
 		return x.Mode
 	}
 	return ValidationMode_VALIDATION_MODE_UNSPECIFIED
+}
+
+func (x *CreateValidatorRequest) GetEnforceFormats() bool {
+	if x != nil {
+		return x.EnforceFormats
+	}
+	return false
 }
 
 func (x *CreateValidatorRequest) GetTags() map[string]string {
@@ -560,6 +580,9 @@ type UpdateValidatorRequest struct {
 	SchemaVersion *uint32 `protobuf:"varint,7,opt,name=schema_version,json=schemaVersion,proto3,oneof" json:"schema_version,omitempty"`
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode *ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode,oneof" json:"mode,omitempty"`
+	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
+	// uuid. Needs feature level 3.
+	EnforceFormats *bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3,oneof" json:"enforce_formats,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -645,6 +668,13 @@ func (x *UpdateValidatorRequest) GetMode() ValidationMode {
 		return *x.Mode
 	}
 	return ValidationMode_VALIDATION_MODE_UNSPECIFIED
+}
+
+func (x *UpdateValidatorRequest) GetEnforceFormats() bool {
+	if x != nil && x.EnforceFormats != nil {
+		return *x.EnforceFormats
+	}
+	return false
 }
 
 func (x *UpdateValidatorRequest) GetRequestId() string {
@@ -977,7 +1007,7 @@ var File_bascule_v1_validators_proto protoreflect.FileDescriptor
 const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\n" +
 	"\x1bbascule/v1/validators.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xee\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9d\x05\n" +
 	"\tValidator\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x14 \x01(\tR\x03arn\x12 \n" +
@@ -990,6 +1020,7 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"schema_arn\x18\x06 \x01(\tR\tschemaArn\x12+\n" +
 	"\x0eschema_version\x18\a \x01(\rB\x04\xd8\xc1\x18\x01R\rschemaVersion\x12.\n" +
 	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeR\x04mode\x12-\n" +
+	"\x0fenforce_formats\x18\t \x01(\bB\x04\xd8\xc1\x18\x01R\x0eenforceFormats\x12-\n" +
 	"\x0fcurrent_version\x18\x15 \x01(\rB\x04\xd8\xc1\x18\x01R\x0ecurrentVersion\x12\x18\n" +
 	"\aproblem\x18\x16 \x01(\tR\aproblem\x123\n" +
 	"\x04tags\x18\x11 \x03(\v2\x1f.bascule.v1.Validator.TagsEntryR\x04tags\x12?\n" +
@@ -997,7 +1028,7 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x96\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc5\x04\n" +
 	"\x16CreateValidatorRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
@@ -1008,7 +1039,8 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\n" +
 	"schema_arn\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\tschemaArn\x12+\n" +
 	"\x0eschema_version\x18\a \x01(\rB\x04\xd8\xc1\x18\x01R\rschemaVersion\x12.\n" +
-	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeR\x04mode\x12F\n" +
+	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeR\x04mode\x12-\n" +
+	"\x0fenforce_formats\x18\t \x01(\bB\x04\xd8\xc1\x18\x01R\x0eenforceFormats\x12F\n" +
 	"\x04tags\x18\x11 \x03(\v2,.bascule.v1.CreateValidatorRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
@@ -1024,7 +1056,7 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
 	"allowStale\"V\n" +
 	"\x19DescribeValidatorResponse\x129\n" +
-	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\"\xd9\x03\n" +
+	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\"\x9b\x04\n" +
 	"\x16UpdateValidatorRequest\x12\x18\n" +
 	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
 	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12!\n" +
@@ -1034,7 +1066,8 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\n" +
 	"schema_arn\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01H\x03R\tschemaArn\x88\x01\x01\x12*\n" +
 	"\x0eschema_version\x18\a \x01(\rH\x04R\rschemaVersion\x88\x01\x01\x123\n" +
-	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeH\x05R\x04mode\x88\x01\x01\x12#\n" +
+	"\x04mode\x18\b \x01(\x0e2\x1a.bascule.v1.ValidationModeH\x05R\x04mode\x88\x01\x01\x12,\n" +
+	"\x0fenforce_formats\x18\t \x01(\bH\x06R\x0eenforceFormats\x88\x01\x01\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
 	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
@@ -1043,7 +1076,8 @@ const file_bascule_v1_validators_proto_rawDesc = "" +
 	"\f_detail_typeB\r\n" +
 	"\v_schema_arnB\x11\n" +
 	"\x0f_schema_versionB\a\n" +
-	"\x05_mode\"y\n" +
+	"\x05_modeB\x12\n" +
+	"\x10_enforce_formats\"y\n" +
 	"\x17UpdateValidatorResponse\x129\n" +
 	"\tvalidator\x18\x01 \x01(\v2\x15.bascule.v1.ValidatorB\x04\xd0\xc1\x18\x01R\tvalidator\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"|\n" +

@@ -61,5 +61,6 @@ pub fn message(text: &'static str) -> Message {
         trace: None,
         http: Default::default(),
         order: None,
+        attributes: Vec::new(),
     }
 }

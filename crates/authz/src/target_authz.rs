@@ -191,7 +191,7 @@ fn authorize_lane(
     now: Millis,
 ) -> Result<(), TargetDenial> {
     let rule = SourceRule::of(view, lane)?;
-    if rule.role.is_none() {
+    if role_of(view, lane).is_none() {
         check_without_role(view, &lane.target).map_err(TargetDenial::of_every_event)?;
     }
     rule.authorize_target(view, (action, &lane.target.arn, lane.target.route), about, now)
@@ -368,6 +368,8 @@ impl SourceRule {
         let bus_account = arn.account().unwrap_or_default();
         let account = acting.filter(|_| view.has(Feature::DenyEverywhere)).unwrap_or(bus_account);
         let place = org_position(&view.iam, account);
+        // The service then acts as itself.
+        let role = role.filter(|role| !view.is_made_up_role(role));
         Self { arn: arn.to_string(), bus_account, account, place, role, service: service_of(arn) }
     }
 

@@ -12,9 +12,9 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::http1;
+use bascule_ingress::listener::https::Stream;
 use bascule_ingress::stack::ClientInfo;
 use bascule_keyring::signature::Sha256;
-use bascule_pki::stream::TlsStream;
 
 use crate::dispatch::Endpoint;
 use crate::errors::AwsError;
@@ -24,7 +24,7 @@ use crate::service::{Request, Response};
 
 pub(crate) async fn serve(
     endpoint: Arc<Endpoint>,
-    stream: TlsStream,
+    stream: Box<dyn Stream>,
     client: ClientInfo,
     authentication: Arc<Authentication>,
 ) {

@@ -4,7 +4,9 @@
 //! Out: the administrator of the requested account.
 //! Never: in use on a production node.
 
+pub(crate) mod made_up;
 pub(crate) mod recorded;
+pub(crate) mod region;
 pub(crate) mod reset;
 
 use std::sync::Arc;
@@ -17,9 +19,12 @@ use bascule_ingress::stack::ClientInfo;
 use bascule_model::connection::Secret;
 use bascule_model::name::AccountId;
 
+use crate::dev::region::EmulatorRegion;
 use crate::limits::CALL_LIMIT_MS;
 use crate::sigv4::Signature;
 
+/// Where the emulator says whether it is ready, for callers that reach only its published port.
+pub(crate) const HEALTH_PATH: &str = "/_bascule/health";
 /// The access key id of the administrator of `basculed dev`.
 pub const DEV_ACCESS_KEY_ID: &str = "BASCULEDEVELOPERKEY1";
 /// The administrator role that every new account gets.
@@ -33,8 +38,8 @@ pub struct DevAccess {
     pub administrator: &'static str,
     /// The secret access key for [`DEV_ACCESS_KEY_ID`] and for all test accounts.
     pub secret: Secret,
-    /// Also accept made-up credentials, and the reset call.
-    pub emulator: bool,
+    /// Set for the emulator, which also accepts plain HTTP, made-up credentials and the reset call.
+    pub emulator: Option<EmulatorRegion>,
 }
 
 impl DevAccess {
@@ -42,7 +47,7 @@ impl DevAccess {
     pub(crate) fn handles(&self, key_id: &str) -> bool {
         let looks_issued =
             key_id.len() == 20 && matches!(key_id.get(..4), Some("AKIA" | "ASIA")) && !key_id.ends_with("EXAMPLE");
-        key_id == DEV_ACCESS_KEY_ID || AccountId::parse(key_id).is_ok() || (self.emulator && !looks_issued)
+        key_id == DEV_ACCESS_KEY_ID || AccountId::parse(key_id).is_ok() || (self.emulator.is_some() && !looks_issued)
     }
 
     pub(crate) async fn authenticate(
@@ -51,7 +56,7 @@ impl DevAccess {
         client: &ClientInfo,
         signature: &Signature<'_>,
     ) -> Result<SignedCaller, Refusal> {
-        if !self.emulator && !signature.verify(self.secret.reveal()) {
+        if self.emulator.is_none() && !signature.verify(self.secret.reveal()) {
             return Err(invalid_credentials());
         }
         self.administrator_of(api, client, AccountId::parse(signature.key_id).ok()).await

@@ -17,15 +17,16 @@ use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::ambient::Clock;
 use bascule_model::name::AccountId;
+use bascule_view::store::ViewStore;
 
 use crate::EndpointOptions;
-use crate::dev::{DevAccess, recorded, reset};
+use crate::dev::{DevAccess, HEALTH_PATH, recorded, reset};
 use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
 use crate::memory::{MemoryBudget, Owner, Reservation};
 use crate::query::excerpt;
 use crate::replay::{Attempt, ReplayCache};
-use crate::service::{Context, Request, Response};
+use crate::service::{Context, Request, Response, respond};
 use crate::sigv4::{self, Signature};
 use crate::sts::{self, role_certificate, web_identity::WebIdentities};
 
@@ -143,6 +144,7 @@ pub(crate) struct Endpoint {
     api: Arc<SignedApi>,
     region: String,
     dev: Option<DevAccess>,
+    views: Arc<ViewStore>,
     web_identities: WebIdentities,
     replays: Mutex<ReplayCache>,
     clock: Arc<dyn Clock>,
@@ -175,6 +177,7 @@ impl Endpoint {
             replays: Mutex::default(),
             region,
             dev,
+            views: Arc::clone(&listener.services.view_store),
             clock,
             auditor: Arc::clone(listener.stack.auditor()),
             webhooks: bascule_webhooks::Receiver::new(listener, index_key),
@@ -240,10 +243,14 @@ impl Endpoint {
         if request.method != Method::POST && !is_query && !request.is_rest() {
             return Err(AwsError::new(405, "MethodNotAllowed", "The HTTP method is not supported. Use POST."));
         }
-        let base_url = base_url(request)?;
+        let base_url = base_url(client, request)?;
         if request.path == reset::PATH {
             let result = Box::pin(reset::handle(self.dev.as_ref(), &self.api, client, request)).await?;
             return Ok((None, Ok(result)));
+        }
+        if let Some(dev) = self.dev.as_ref().filter(|dev| dev.emulator.is_some() && request.path == HEALTH_PATH) {
+            self.api.impersonate_user(client, dev.administrator)?;
+            return Ok((None, Ok(respond("application/json", "{}\n"))));
         }
         if request.path == recorded::PATH {
             return Ok((None, Ok(recorded::handle(&self.api, request)?)));
@@ -267,6 +274,7 @@ impl Endpoint {
         let context = Context {
             request_id: request_id.to_owned(),
             scope: caller.scope().clone(),
+            emulator: self.dev.as_ref().map(|_| self.views.current()).filter(|view| view.is_emulator),
             base_url,
             caller,
             dropped_events: self.dropped_events.clone(),
@@ -289,8 +297,22 @@ impl Endpoint {
     ) -> Result<(AwsService, SignedCaller), AwsError> {
         let (signature, now) = (Signature::parse(request)?, self.clock.wall());
         let service = AwsService::signed(request, signature.service)?;
-        signature.check_scope(&self.region, now)?;
         let Signature { key_id, session_token, .. } = signature;
+        if let Some((dev, region)) = self.dev.as_ref().and_then(|dev| Some((dev, dev.emulator.as_ref()?))) {
+            if request.headers.contains_key(ORIGIN) {
+                return Err(AwsError::new(403, "AccessDenied", "The emulator takes no requests from web pages."));
+            }
+            if !signature.is_for_global_service() {
+                Box::pin(region.follow(&self.views, signature.region)).await?;
+            }
+            // Tests also set their clocks, and nothing is verified that a repeated request could misuse.
+            if dev.handles(key_id) {
+                return Ok((service, Box::pin(dev.authenticate(&self.api, client, &signature)).await?));
+            }
+            signature.check_scope(signature.region, now)?;
+        } else {
+            signature.check_scope(&self.region, now)?;
+        }
         // The key may have been created while the body was being discarded.
         let verify = |secret: &str| signature.verify(secret) && request.discarded_body.is_none();
         let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
@@ -350,9 +372,10 @@ impl Endpoint {
     }
 }
 
-fn base_url(request: &Request) -> Result<String, AwsError> {
+fn base_url(client: &ClientInfo, request: &Request) -> Result<String, AwsError> {
     let is_valid =
         |host: &&str| host.len() <= HOST_LIMIT_BYTES && !host.contains('@') && host.parse::<Authority>().is_ok();
     let invalid = || AwsError::new(400, "MalformedHttpRequestException", "The Host header is missing or invalid.");
-    Ok(format!("https://{}", request.header("host").filter(is_valid).ok_or_else(invalid)?))
+    let scheme = if client.has_tls() { "https" } else { "http" };
+    Ok(format!("{scheme}://{}", request.header("host").filter(is_valid).ok_or_else(invalid)?))
 }

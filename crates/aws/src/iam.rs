@@ -24,6 +24,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::signed::ApiRequest;
 
+use crate::dev::made_up;
 use crate::errors::AwsError;
 use crate::query::{Params, excerpt};
 use crate::service::{Context, Request, Response, respond};
@@ -44,9 +45,11 @@ struct Call<'a> {
 pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Response, AwsError> {
     let mut params = Params::from_request(request)?;
     let action = params.action()?;
+    let failed = |refusal| errors::translate(refusal, &action);
+    Box::pin(made_up::store_policies(context, &action, &mut params)).await.map_err(failed)?;
     let context = &context.named("iam", &action);
-    let output =
-        dispatch(&action, Call { context, params }).await.map_err(|refusal| errors::translate(refusal, &action))?;
+    let mut output = dispatch(&action, Call { context, params }).await.map_err(failed)?;
+    made_up::show_policies(context, &mut output);
     Ok(respond(xml::CONTENT_TYPE, xml::response(NAMESPACE, &action, &output, &context.request_id)))
 }
 

@@ -38,6 +38,7 @@ use bascule_ingress::listener::https::{self, HttpHandler};
 use bascule_keyring::mac::IndexKey;
 use bascule_oidc::kubernetes::KubernetesApi;
 
+pub use dev::region::EmulatorRegion;
 pub use dev::{DEV_ACCESS_KEY_ID, DevAccess};
 
 /// What the endpoint needs in addition to its listener.
@@ -56,9 +57,10 @@ pub struct EndpointOptions {
 
 /// Serves until `stop` is set, then returns when the requests in progress have finished.
 pub async fn serve(listener: ListenerOptions, options: EndpointOptions, stop: watch::Receiver<bool>) {
+    let allows_plain = options.dev.as_ref().is_some_and(|dev| dev.emulator.is_some());
     let endpoint = Arc::new(dispatch::Endpoint::new(&listener, options));
     let handler: HttpHandler = Box::new(move |stream, client, authentication| {
         Box::pin(connection::serve(Arc::clone(&endpoint), stream, client, authentication))
     });
-    https::serve(listener, handler, stop).await;
+    https::serve(listener, handler, allows_plain, stop).await;
 }

@@ -160,6 +160,11 @@ impl Params {
         self.members.remove(name).filter(|value| !value.is_null())
     }
 
+    /// Returns a string for changing it, without taking it.
+    pub(crate) fn text_mut(&mut self, name: &str) -> Option<&mut String> {
+        if let Value::String(text) = self.members.get_mut(name)? { Some(text) } else { None }
+    }
+
     /// Takes `Action`, and discards `Version`: each service has only one.
     pub fn action(&mut self) -> Result<String, Refusal> {
         self.take("Version");

@@ -4,6 +4,7 @@
 //! The dispatcher verifies the signature first, and afterwards renders the error and adds the request id header.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +18,7 @@ use bascule_api::status::Refusal;
 use bascule_ingress::signed::{ApiRequest, SignedCaller};
 use bascule_ingress::stack::{Answer, AwsOperation};
 use bascule_model::arn::Scope;
+use bascule_view::View;
 
 use crate::errors::reword_denial;
 use crate::limits::CALL_LIMIT_MS;
@@ -88,7 +90,9 @@ pub(crate) struct Context {
     pub(crate) request_id: String,
     /// The cluster's partition and region, with the caller's account.
     pub(crate) scope: Scope,
-    /// `https://HOST[:PORT]` as the client addressed this node, without a trailing slash.
+    /// The view at the start of the request, if this node is the emulator.
+    pub(crate) emulator: Option<Arc<View>>,
+    /// `SCHEME://HOST[:PORT]` as the client addressed this node, without a trailing slash.
     pub(crate) base_url: String,
     pub(crate) caller: SignedCaller,
     pub(crate) dropped_events: Counter<u64>,
@@ -106,6 +110,7 @@ impl Context {
         Self {
             request_id: self.request_id.clone(),
             scope: self.scope.clone(),
+            emulator: self.emulator.clone(),
             base_url: self.base_url.clone(),
             caller: self.caller.performing(operation),
             dropped_events: self.dropped_events.clone(),

@@ -24,7 +24,7 @@ pub(crate) struct Signature<'a> {
     pub(crate) service: &'a str,
     pub(crate) signed_at: Millis,
     pub(crate) value: [u8; 32],
-    region: &'a str,
+    pub(crate) region: &'a str,
     scope: &'a str,
     signed_headers: &'a str,
     string_to_sign: String,
@@ -68,7 +68,7 @@ impl<'a> Signature<'a> {
 
     /// Checks the region and the time. SDKs recognize the messages about time, and correct their clocks.
     pub(crate) fn check_scope(&self, region: &str, now: Millis) -> Result<(), AwsError> {
-        let is_global = matches!(self.service, "iam" | "sts") && self.region == GLOBAL_REGION;
+        let is_global = self.is_for_global_service() && self.region == GLOBAL_REGION;
         if self.region != region && !is_global {
             let signed = excerpt(self.region);
             return Err(invalid(format!(
@@ -85,6 +85,11 @@ impl<'a> Signature<'a> {
             CLOCK_SKEW_LIMIT_MS / 60_000,
             now.rfc3339_seconds(),
         )))
+    }
+
+    /// Whether the service has no resources in a region.
+    pub(crate) fn is_for_global_service(&self) -> bool {
+        matches!(self.service, "iam" | "sts")
     }
 
     /// Whether this secret access key produces the signature.

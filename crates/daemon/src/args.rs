@@ -244,7 +244,8 @@ pub struct Dev {
     /// gRPC port is changed].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub aws: Option<SocketAddr>,
-    /// Accept made-up AWS credentials and `POST /_bascule/reset`. Any local user can then act as the administrator.
+    /// Stand in for AWS in tests, without protection: accept plain HTTP, made-up credentials and roles, any region, and
+    /// `POST /_bascule/reset`. `--aws` may then be any address, and whoever reaches it is the administrator.
     #[arg(long)]
     pub emulator: bool,
     /// Override a setting; takes precedence over the environment. Can be repeated.

@@ -110,6 +110,7 @@ impl Service {
             put: Arc::clone(&ports.put),
             clock: Arc::clone(&ports.clock),
             http,
+            plain_http: ports.outbound.plain_http(),
             outbound: ports.outbound,
             view_store: Arc::clone(&ports.view_store),
             oauth: TokenCache::default(),

@@ -20,6 +20,16 @@ pub struct Address {
 #[error("an address is a host and a port from 1 to 65535, such as `broker.example.com:9092` or `[fd00::1]:9092`")]
 pub struct InvalidAddress;
 
+impl Address {
+    /// Returns the host and the port of an `http://` or `https://` URL.
+    #[must_use]
+    pub fn of_url(url: &str) -> Option<Self> {
+        let host = url.split(['/', '?']).nth(2)?;
+        let usual_port = if url.starts_with("http://") { 80 } else { 443 };
+        host.parse().or_else(|_| format!("{host}:{usual_port}").parse()).ok()
+    }
+}
+
 impl FromStr for Address {
     type Err = InvalidAddress;
 

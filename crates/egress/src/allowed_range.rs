@@ -33,9 +33,12 @@ impl AllowedRange {
 
     /// A connection that is made for no account gets only the ranges that name none.
     pub(crate) fn allows(&self, to: SocketAddr, account: Option<AccountId>) -> bool {
-        self.addresses.has(to.ip().to_canonical())
-            && (self.accounts.is_empty() || account.is_some_and(|account| self.accounts.contains(&account)))
-            && (self.ports.is_empty() || self.ports.iter().any(|ports| ports.contains(&to.port())))
+        self.addresses.has(to.ip().to_canonical()) && self.is_for(to.port(), account)
+    }
+
+    pub(crate) fn is_for(&self, port: u16, account: Option<AccountId>) -> bool {
+        (self.accounts.is_empty() || account.is_some_and(|account| self.accounts.contains(&account)))
+            && (self.ports.is_empty() || self.ports.iter().any(|ports| ports.contains(&port)))
     }
 }
 

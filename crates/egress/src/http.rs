@@ -5,7 +5,6 @@
 //! Never: following redirects, using a proxy from the environment, or reading an unbounded response.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -42,7 +41,7 @@ pub struct HttpResponse {
     pub headers: HeaderMap,
     /// The headers after the body.
     pub trailers: HeaderMap,
-    /// The body, or nothing if it is not complete.
+    /// The body. If it is not complete, only [`Http::call_for_start`] returns a part of it.
     pub body: Bytes,
     /// False if the body was too large, too slow or cut off.
     pub is_complete: bool,
@@ -61,6 +60,13 @@ pub(crate) enum Protocol {
     /// Calls to one host use separate connections, so they neither share a stream limit nor stall together.
     Http1,
     Http2,
+}
+
+/// What becomes of a body that is not complete.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Partial {
+    Dropped,
+    Kept,
 }
 
 type Pool = Arc<Client<Connector, Full<Bytes>>>;
@@ -154,7 +160,20 @@ impl Http {
             Protocol::Http1 => Duration::from_millis(HTTP_BODY_LIMIT_MS),
             Protocol::Http2 => timeout,
         };
-        self.exchange(request, limit_bytes, (timeout, body_limit))
+        self.exchange(request, limit_bytes, (timeout, body_limit), Partial::Dropped)
+    }
+
+    /// Like [`Self::call_within`] in HTTP/1.1, but the response has the start of a body that is not complete.
+    ///
+    /// # Errors
+    /// Fails if the address is forbidden, the connection fails or the request times out.
+    pub fn call_for_start(
+        &self,
+        request: Request<Full<Bytes>>,
+        limit_bytes: usize,
+        timeout: Duration,
+    ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
+        self.exchange(request, limit_bytes, (timeout, Duration::from_millis(HTTP_BODY_LIMIT_MS)), Partial::Kept)
     }
 
     /// Like [`Self::call_within`], but a large body gets `timeout` too.
@@ -167,7 +186,7 @@ impl Http {
         limit_bytes: usize,
         timeout: Duration,
     ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
-        self.exchange(request, limit_bytes, (timeout, timeout))
+        self.exchange(request, limit_bytes, (timeout, timeout), Partial::Dropped)
     }
 
     fn exchange(
@@ -175,6 +194,7 @@ impl Http {
         mut request: Request<Full<Bytes>>,
         limit_bytes: usize,
         (timeout, body_limit): (Duration, Duration),
+        partial: Partial,
     ) -> PortFuture<'_, Result<HttpResponse, Failure>> {
         Box::pin(async move {
             if self.protocol == Protocol::Http1 && !self.outbound().kept.has_room(self.outbound().account) {
@@ -184,27 +204,35 @@ impl Http {
             let response = tokio::time::timeout(timeout, pool.request(request)).await;
             let (head, body) =
                 response.map_err(|_| Failure::Timeout)?.map_err(|error| Failure::of(&error))?.into_parts();
-            let content = tokio::time::timeout(body_limit, read(body, limit_bytes)).await.ok().flatten();
-            let is_complete = content.is_some();
-            let (body, trailers) = content.unwrap_or_default();
+            let mut content = Vec::new();
+            let trailers = tokio::time::timeout(body_limit, read(body, limit_bytes, &mut content)).await.ok().flatten();
+            let (is_complete, trailers) = (trailers.is_some(), trailers.unwrap_or_default());
+            let body = if is_complete || partial == Partial::Kept { content.into() } else { Bytes::new() };
             Ok(HttpResponse { status: head.status.as_u16(), headers: head.headers, trailers, body, is_complete })
         })
     }
 }
 
-/// Returns a body and its trailers, or `None` if it is too large or cut off.
+/// Reads a body into `content`. Returns its trailers, or `None` if it is too large or cut off.
 ///
 /// The pieces are copied. Each keeps a whole read buffer alive, so tiny pieces could hold gigabytes within the limit.
-async fn read(mut body: impl Body<Data = Bytes> + Unpin, limit_bytes: usize) -> Option<(Bytes, HeaderMap)> {
-    let (mut content, mut trailers) = (Vec::new(), HeaderMap::new());
+async fn read(
+    mut body: impl Body<Data = Bytes> + Unpin,
+    limit_bytes: usize,
+    content: &mut Vec<u8>,
+) -> Option<HeaderMap> {
+    let mut trailers = HeaderMap::new();
     while let Some(frame) = body.frame().await.map(Result::ok) {
         match frame?.into_data() {
-            Ok(piece) if content.len() + piece.len() > limit_bytes => return None,
+            Ok(piece) if content.len() + piece.len() > limit_bytes => {
+                content.extend_from_slice(&piece[..limit_bytes - content.len()]);
+                return None;
+            }
             Ok(piece) => content.extend_from_slice(&piece),
             Err(other) => trailers = other.into_trailers().unwrap_or_default(),
         }
     }
-    Some((content.into(), trailers))
+    Some(trailers)
 }
 
 #[derive(Clone)]
@@ -235,11 +263,7 @@ fn address_of(url: &Uri, security: &Security) -> Result<Address, Failure> {
         (Some("https"), Security::Tls(_)) => 443,
         (Some("http"), Security::Plaintext) => 80,
         (Some("http"), Security::Tls(_)) => return Err(Failure::PlaintextForbidden),
-        _ => {
-            return Err(
-                io::Error::other("the URL must start with `https://` for TLS, or `http://` for plain text").into()
-            );
-        }
+        _ => return Err(Failure::because("the URL must start with `https://` for TLS, or `http://` for plain text")),
     };
     let host = url.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
     Ok(Address { host, port: url.port_u16().unwrap_or(default_port) })
@@ -257,6 +281,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for SpawnEx
 
 #[cfg(test)]
 mod tests {
+    use std::io;
     use std::pin::Pin;
 
     use hyper::body::Frame;
@@ -287,9 +312,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_is_read_up_to_its_limit_without_keeping_read_buffers() {
-        for (sent, expected) in [("abc", Some("abc")), ("abcd", None), ("a!", None)] {
-            let found = read(Trickle { buffer: sent.as_bytes().to_vec().into(), sent: 0 }, 3).await;
-            assert_eq!(found.map(|(body, _)| body), expected.map(Bytes::from), "{sent}");
+        for (sent, start, is_complete) in [("abc", "abc", true), ("abcd", "abc", false), ("a!", "a", false)] {
+            let mut content = Vec::new();
+            let trailers = read(Trickle { buffer: sent.as_bytes().to_vec().into(), sent: 0 }, 3, &mut content).await;
+            assert_eq!((&content[..], trailers.is_some()), (start.as_bytes(), is_complete), "{sent}");
         }
     }
 }

@@ -43,6 +43,8 @@ pub enum Security {
 pub struct Outbound {
     roots: OutboundConfig,
     rules: Arc<Egress>,
+    /// Where webhooks may be called without TLS.
+    http_rules: Arc<Egress>,
     proxy: Option<Arc<Proxy>>,
     /// The account that the connections are for.
     pub(crate) account: Option<AccountId>,
@@ -58,7 +60,8 @@ impl Outbound {
     pub fn new(roots: OutboundConfig, rules: Egress, clock: Arc<dyn Clock>, spawn: Arc<dyn Spawn>) -> Self {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
         let kept = KeptConnections::new(HTTP_KEPT_LIMIT_CONNECTIONS);
-        Self { roots, rules: Arc::new(rules), proxy: None, account: None, resolver, clock, spawn, kept }
+        let (rules, http_rules) = (Arc::new(rules), Arc::default());
+        Self { roots, rules, http_rules, proxy: None, account: None, resolver, clock, spawn, kept }
     }
 
     /// Replaces the limit on the HTTP connections that stay open between calls.
@@ -89,6 +92,24 @@ impl Outbound {
     #[must_use]
     pub fn with_rules(self, rules: Egress) -> Self {
         Self { rules: Arc::new(rules), ..self }
+    }
+
+    /// Sets the rules of [`Self::plain_http`]. Without any, it reaches nothing.
+    #[must_use]
+    pub fn with_http_rules(self, rules: Egress) -> Self {
+        Self { http_rules: Arc::new(rules), ..self }
+    }
+
+    /// The rules of [`Self::plain_http`].
+    #[must_use]
+    pub fn http_rules(&self) -> Arc<Egress> {
+        Arc::clone(&self.http_rules)
+    }
+
+    /// An HTTP/1.1 client for webhooks without TLS. A range that is allowed for other connections is not enough for it.
+    #[must_use]
+    pub fn plain_http(&self) -> Http {
+        Self { rules: self.http_rules(), ..self.clone() }.http(&Security::Plaintext)
     }
 
     /// Also allows the ranges that the rules reserve for `account`, and counts lookups of names for it.
@@ -147,12 +168,22 @@ impl Outbound {
                 let stream = self.connect_before_tls(to).await?;
                 return self.start_tls(stream, to, tls).await;
             }
-            let addresses = self.checked_addresses(to).await?;
-            if !addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account)) {
-                return Err(Failure::PlaintextForbidden);
-            }
+            let addresses = self.plaintext_addresses(to).await.map_err(|failure| match failure {
+                Failure::Forbidden(_) | Failure::PrivateAddress(_) | Failure::PlaintextForbidden
+                    if Arc::ptr_eq(&self.rules, &self.http_rules) =>
+                {
+                    Failure::HttpForbidden
+                }
+                other => other,
+            })?;
             Ok(Stream::new(Transport::Tcp(self.reach(to, addresses).await?)))
         })
+    }
+
+    async fn plaintext_addresses(&self, to: &Address) -> Result<Vec<SocketAddr>, Failure> {
+        let addresses = self.checked_addresses(to).await?;
+        let are_allowed = addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account));
+        if are_allowed { Ok(addresses) } else { Err(Failure::PlaintextForbidden) }
     }
 
     /// Opens a connection for a protocol that greets in plain text. Write nothing to it before [`Self::start_tls`].
@@ -179,14 +210,14 @@ impl Outbound {
     /// # Errors
     /// Fails if the handshake fails or times out.
     pub async fn start_tls(&self, stream: Stream, to: &Address, tls: &Tls) -> Result<Stream, Failure> {
-        let Transport::Tcp(tcp) = stream.transport else { return Err(io::Error::other("it already uses TLS").into()) };
+        let Transport::Tcp(tcp) = stream.transport else { return Err(Failure::because("it already uses TLS")) };
         let handshake = timeout(CONNECT_LIMIT, Box::pin(tls.connect(tcp, &to.host)));
         Ok(Stream::new(Transport::Tls(handshake.await.map_err(|_| Failure::Timeout)??)))
     }
 
     async fn checked_addresses(&self, to: &Address) -> Result<Vec<SocketAddr>, Failure> {
         if to.port == 0 {
-            return Err(io::Error::other("0 is not a valid port").into());
+            return Err(Failure::because("0 is not a valid port"));
         }
         let check = |address| self.rules.check(SocketAddr::new(address, to.port), self.account);
         if let Ok(literal) = to.host.parse::<IpAddr>() {
@@ -208,7 +239,10 @@ impl Outbound {
 
     async fn look_up(&self, name: &str) -> Result<Vec<IpAddr>, Failure> {
         let found = timeout(CONNECT_LIMIT, self.resolver.resolve(name, self.account)).await;
-        Ok(found.unwrap_or_else(|_| Err(io::Error::other("the DNS lookup timed out")))?)
+        found.map_err(|_| Failure::because("the DNS lookup timed out"))?.map_err(|error| {
+            tracing::debug!(%error, name, "a DNS lookup failed");
+            Failure::because(&format!("DNS has no address for `{name}`. Check its spelling, and the node's DNS server"))
+        })
     }
 
     fn proxy_for(&self, to: &Address) -> Option<&Proxy> {
@@ -231,7 +265,7 @@ impl Outbound {
 
     /// Opens a tunnel to the first of `hosts` that the proxy can reach.
     async fn tunnel(&self, proxy: &Proxy, hosts: Vec<Address>) -> Result<TcpStream, Failure> {
-        let mut failure = Failure::from(io::Error::other("the host has no address"));
+        let mut failure = Failure::because("the host has no address");
         for host in hosts {
             let dialed = self.dial_proxy(&proxy.address).await;
             let mut tcp = dialed.map_err(|cause| proxy::failure(&format!("cannot be reached: {cause}")))?;

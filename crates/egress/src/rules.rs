@@ -7,6 +7,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use bascule_model::name::AccountId;
 
+use crate::address::Address;
 use crate::allowed_range::AllowedRange;
 
 /// A malformed address range.
@@ -130,6 +131,15 @@ impl Egress {
         let allowed = self.is_unrestricted || self.allowed.iter().any(|range| range.allows(to, account));
         let denied = self.denied.iter().any(|range| range.has(real));
         if !denied && (allowed || is_public(real)) { Ok(()) } else { Err(ForbiddenAddress(to.ip())) }
+    }
+
+    /// Whether plain text may be allowed to a host. The addresses of a name are known only when it is called.
+    #[must_use]
+    pub fn may_allow_plaintext(&self, to: &Address, account: AccountId) -> bool {
+        match to.host.parse() {
+            Ok(literal) => self.allows_plaintext(SocketAddr::new(literal, to.port), Some(account)),
+            Err(_) => self.allowed.iter().any(|range| range.is_for(to.port, Some(account))),
+        }
     }
 
     /// Whether a connection without TLS may be made to this address. A range such as `0.0.0.0/0` does not allow that for

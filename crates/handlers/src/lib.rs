@@ -8,6 +8,7 @@ pub mod data_keys;
 pub mod in_use;
 pub mod key_lookup;
 mod limits;
+pub mod message_attributes;
 pub mod page;
 pub mod policies;
 pub mod queues;

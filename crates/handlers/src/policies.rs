@@ -175,7 +175,12 @@ impl PolicyResource {
 
     /// Checks that a syntactically valid policy names only actions and ARNs that fit this resource.
     pub fn check(&self, text: &str) -> Result<(), Refusal> {
-        for (path, statement) in statements(&parsed(text)?) {
+        let statements = statements(&parsed(text)?);
+        // CloudFormation and Terraform give several queues the same policy. One that names only others is a mistake.
+        let mut resources = statements.iter().flat_map(|(path, statement)| texts(path, "Resource", statement));
+        let is_shared = matches!(self, Self::Queue { .. }) && resources.any(|(_, it)| self.check_resource(&it).is_ok());
+        let is_queue = |text: &str| Arn::parse("Resource", text).is_ok_and(|arn| arn.service() == "sqs");
+        for (path, statement) in statements {
             for (element, instead) in [("NotAction", "Action"), ("NotResource", "Resource")] {
                 if statement.get(element).is_some() {
                     let reason = format!("this element is not allowed in a resource policy; use `{instead}`");
@@ -186,6 +191,9 @@ impl PolicyResource {
                 self.check_action(&action).map_err(|why| errors::policy_value("Policy", &at, &action, why))?;
             }
             for (at, resource) in texts(&path, "Resource", &statement) {
+                if is_shared && is_queue(&resource) {
+                    continue;
+                }
                 self.check_resource(&resource).map_err(|why| errors::policy_value("Policy", &at, &resource, why))?;
             }
         }

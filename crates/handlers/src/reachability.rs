@@ -130,8 +130,7 @@ impl SendingRule<'_> {
 
     /// Warns if the target was stored before the connection that a new target with its ARN would use.
     fn kept_route(&self, view: &View, target: &Target) -> Option<Warning> {
-        let new =
-            route::resolve(view, self.rule.account()?, &target.arn, None, false).filter(|it| *it != target.route)?;
+        let new = route::resolve(view, self.rule.account()?, &target.arn, None).filter(|it| *it != target.route)?;
         let (id, name) = (target.id.as_str(), &view.connection_by_uid(new.connection()?)?.name);
         Some(Warning {
             warning_code: "ROUTE_KEPT".to_owned(),

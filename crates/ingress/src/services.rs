@@ -98,6 +98,8 @@ pub struct Services {
     pub recorder: Option<Arc<bascule_targets::recorder::Recorder>>,
     /// The accounts whose connections may use this node's AWS credentials.
     pub lend_aws_credentials: Arc<[AccountId]>,
+    /// Where webhooks may be called without TLS.
+    pub plain_http: bascule_targets::plain_http::PlainHttp,
     /// Where this node can write delivery logs.
     pub log_outputs: LogOutputs,
 }

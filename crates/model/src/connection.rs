@@ -258,8 +258,9 @@ impl Connection {
             Auth::ApiKey { header, .. } if header.is_empty() => return missing("ApiKeyName"),
             Auth::Basic { user, .. } if user.is_empty() => return missing("Username"),
             Auth::Oauth { client_id, .. } if client_id.is_empty() => return missing("ClientID"),
-            Auth::Oauth { endpoint, .. } if !endpoint.starts_with("https://") => {
-                return Err(Fault::invalid("AuthorizationEndpoint", "it must begin with `https://`", endpoint));
+            Auth::Oauth { endpoint, .. } if !endpoint.starts_with("https://") && !endpoint.starts_with("http://") => {
+                let reason = "it must begin with `https://` or `http://`";
+                return Err(Fault::invalid("AuthorizationEndpoint", reason, endpoint));
             }
             Auth::Oauth { method, .. } if !matches!(method, Method::Get | Method::Post | Method::Put) => {
                 return Err(Fault::invalid("HttpMethod", "token requests must use GET, POST or PUT", method.word()));

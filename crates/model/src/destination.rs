@@ -3,6 +3,9 @@
 use crate::fault::Fault;
 use crate::limits::ENDPOINT_LIMIT_CHARS;
 
+/// The start of a URL that is called without TLS.
+pub const PLAIN_HTTP: &str = "http://";
+
 /// An HTTP method.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Method {
@@ -55,7 +58,7 @@ impl Method {
 /// The URL and method of an API destination.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Destination {
-    /// An `https` URL. Each `*` in the path is replaced by one of the target's path values.
+    /// An `https` or `http` URL. Each `*` in the path is replaced by one of the target's path values.
     pub endpoint: String,
     /// The method of each call.
     pub method: Method,
@@ -68,8 +71,8 @@ pub struct Destination {
 pub fn check_endpoint(endpoint: &str) -> Result<(), Fault> {
     Fault::check_max_chars("InvocationEndpoint", endpoint, ENDPOINT_LIMIT_CHARS)?;
     let refused = |reason: &str| Err(Fault::invalid("InvocationEndpoint", reason, endpoint));
-    let Some(rest) = endpoint.strip_prefix("https://") else {
-        return refused("it must begin with `https://`");
+    let Some(rest) = endpoint.strip_prefix("https://").or_else(|| endpoint.strip_prefix(PLAIN_HTTP)) else {
+        return refused("it must begin with `https://` or `http://`");
     };
     let host = rest.split(['/', '?']).next().unwrap_or_default();
     if host.is_empty() || host.contains(['*', '@']) {
@@ -95,7 +98,8 @@ mod tests {
             ("https://[::1]/x", true),
             (&long(2_048), true),
             (&long(2_049), false),
-            ("http://h", false),
+            ("http://h", true),
+            ("ftp://h", false),
             ("https://", false),
             ("https:///x", false),
             ("https://*.h/x", false),

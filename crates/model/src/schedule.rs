@@ -19,6 +19,9 @@ use cron::Cron;
 pub const UNIVERSAL_ACTIONS: [&str; 5] =
     ["sqs:sendMessage", "sns:publish", "lambda:invoke", "sfn:startExecution", "eventbridge:putEvents"];
 
+/// Precedes `Subject` and `MessageStructure` among the attributes of a message for a topic. Users cannot give such names.
+pub const TOPIC_MEMBER_PREFIX: &str = "AWS.SNS.";
+
 const MINUTE_MS: u64 = 60_000;
 
 /// A parsed schedule expression.

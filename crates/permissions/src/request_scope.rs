@@ -32,6 +32,7 @@ pub struct RequestScope {
     source_identity: String,
     /// The calling user's name; empty if the caller is not a user.
     user: String,
+    is_emulator: bool,
 }
 
 /// A resource named in a request. It may not exist.
@@ -98,12 +99,25 @@ enum Slashes {
 impl RequestScope {
     /// Creates the context for a caller in the scope's account. `management` is the account that owns the cluster.
     pub fn new(scope: Scope, management: AccountId) -> Self {
-        Self { scope, management, cluster: None, source_identity: String::new(), user: String::new() }
+        Self {
+            scope,
+            management,
+            cluster: None,
+            source_identity: String::new(),
+            user: String::new(),
+            is_emulator: false,
+        }
     }
 
     /// Sets the cluster id.
     pub const fn of_cluster(mut self, cluster: Option<ClusterId>) -> Self {
         self.cluster = cluster;
+        self
+    }
+
+    /// Says whether the node is the emulator.
+    pub const fn of_emulator(mut self, is_emulator: bool) -> Self {
+        self.is_emulator = is_emulator;
         self
     }
 
@@ -370,6 +384,13 @@ impl RequestScope {
         Self::with_principal_lookup(
             self.by_arn_of_kind(text, |arn| arn.service() == "iam" && arn.resource().starts_with("role/")),
         )
+    }
+
+    /// The role of a target. The emulator lets tests name one in a made-up account; no target can use a real role of
+    /// another account.
+    pub fn passed_role(&self, text: &str) -> NamedResource {
+        let role = self.role_by_arn(text);
+        if self.is_emulator { NamedResource { owner: self.scope.account(), ..role } } else { role }
     }
 
     /// The resource of a simulated request: any ARN, or `*`.

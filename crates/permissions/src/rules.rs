@@ -38,7 +38,7 @@ impl NewTarget {
             source: on.clone(),
             account: scope.account(),
             arn: &self.arn,
-            route: route::resolve(view, on.owner, &self.arn, stored, false).unwrap_or(Route::Recorded),
+            route: route::resolve(view, on.owner, &self.arn, stored).unwrap_or(Route::Recorded),
             role: self.role.as_ref(),
             role_of_rule: rule.and_then(|rule| rule.settings.role.as_ref()),
             dead_letter: self.dead_letter.as_ref(),
@@ -66,7 +66,7 @@ pub fn pass_role_accesses<'r>(
 ) -> Vec<Access> {
     let roles: BTreeSet<&str> = roles.into_iter().filter(|role| !role.is_empty()).collect();
     let pass = roles.into_iter().map(|role| {
-        Access::to("iam:PassRole", request_scope.role_by_arn(role))
+        Access::to("iam:PassRole", request_scope.passed_role(role))
             .with_text("iam:PassedToService", PASSED_TO)
             .with_text("iam:AssociatedResourceArn", &rule.arn)
     });

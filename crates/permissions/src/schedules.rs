@@ -5,6 +5,7 @@ use bascule_authz::Requirement;
 use bascule_authz::target_authz::SCHEDULER_SERVICE;
 use bascule_model::arn::Arn;
 use bascule_model::target::Route;
+use bascule_statemachine::codec::control::schedule_runs::GROUP_PREFIX;
 use bascule_statemachine::codec::control::schedules::DEFAULT_GROUP;
 use bascule_statemachine::level::resources::{SCHEDULE, SCHEDULE_GROUP};
 use bascule_targets::route;
@@ -23,9 +24,17 @@ pub fn schedule(group: &str, name: &str, scope: &RequestScope) -> NamedResource 
     NamedResource { lookup, ..scope.generic(&SCHEDULE, &format!("{group}/{name}")) }
 }
 
+/// Returns the bus that a request names, or the group of schedules that it names in place of one.
+pub fn bus_or_group(scope: &RequestScope, name: &str) -> NamedResource {
+    match name.strip_prefix(GROUP_PREFIX) {
+        Some(group) => scope.generic(&SCHEDULE_GROUP, group),
+        None => scope.bus(name),
+    }
+}
+
 /// Returns the permission to pass a role to the schedule `to`.
 pub fn pass_role(role: &str, to: &NamedResource, scope: &RequestScope) -> Access {
-    Access::to("iam:PassRole", scope.role_by_arn(role))
+    Access::to("iam:PassRole", scope.passed_role(role))
         .with_text("iam:PassedToService", SCHEDULER_SERVICE)
         .with_text("iam:AssociatedResourceArn", &to.arn)
 }
@@ -73,6 +82,7 @@ pub(super) fn target_accesses(
 ) -> Option<Vec<Access>> {
     // The handler refuses a target that cannot be read or has no role.
     let ordinary = universal_targets::translate(target, &view.cluster.as_ref()?.scope.of_account(on.owner)).ok()?;
+    let ordinary = ordinary.map(|it| it.target);
     let (ordinary, parse) = (ordinary.as_ref().unwrap_or(target), |text: &str| Arn::parse("Arn", text).ok());
     let (arn, role) = (parse(&ordinary.arn)?, parse(&target.role_arn)?);
     let dead_letter = target.dead_letter_config.as_ref().and_then(|config| parse(&config.arn));
@@ -82,7 +92,7 @@ pub(super) fn target_accesses(
         source: on.clone(),
         account: on.owner,
         arn: &arn,
-        route: route::resolve(view, on.owner, &arn, stored.as_ref(), false).unwrap_or(Route::Recorded),
+        route: route::resolve(view, on.owner, &arn, stored.as_ref()).unwrap_or(Route::Recorded),
         role: Some(&role),
         role_of_rule: None,
         dead_letter: dead_letter.as_ref(),

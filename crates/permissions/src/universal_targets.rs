@@ -4,12 +4,16 @@ use std::collections::BTreeMap;
 
 use serde_json::value::RawValue;
 
-use bascule_api::v1::{ScheduleEventParameters, ScheduleTarget, SqsParameters};
+use bascule_api::json;
+use bascule_api::v1::{MessageAttribute, ScheduleEventParameters, ScheduleTarget, SqsParameters};
 use bascule_model::arn::Scope;
 use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::BusName;
 use bascule_model::schedule::UNIVERSAL_ACTIONS;
+
+/// The longest subject that SNS takes.
+const SUBJECT_LIMIT_CHARS: usize = 100;
 
 /// The members of an action's request that are still to be read.
 struct Members<'a>(BTreeMap<String, &'a RawValue>);
@@ -41,6 +45,30 @@ impl Members<'_> {
         self.take("MessageGroupId").map(|message_group_id| SqsParameters { message_group_id })
     }
 
+    fn attributes(&mut self) -> Result<BTreeMap<String, MessageAttribute>, Fault> {
+        let Some(given) = self.take("MessageAttributes") else { return Ok(BTreeMap::new()) };
+        let form = "`MessageAttributes` must map each name to its `DataType`, and its `StringValue` or `BinaryValue`";
+        let given: BTreeMap<String, serde_json::Value> =
+            serde_json::from_str(&given).map_err(|_| invalid(form.to_owned()))?;
+        let read = |(name, value)| json::decode(value).map(|it| (name, it)).map_err(|_| invalid(form.to_owned()));
+        given.into_iter().map(read).collect()
+    }
+
+    fn topic_members(&mut self) -> Result<Vec<(&'static str, String)>, Fault> {
+        let (subject, structure) = (self.take("Subject"), self.take("MessageStructure"));
+        if subject.as_ref().is_some_and(|it| it.chars().count() > SUBJECT_LIMIT_CHARS || it.contains(char::is_control))
+        {
+            return Err(invalid(format!("`Subject` must be one line of at most {SUBJECT_LIMIT_CHARS} characters")));
+        }
+        if structure.as_ref().is_some_and(|it| it != "json") {
+            return Err(invalid("`MessageStructure` must be `json`".to_owned()));
+        }
+        Ok([("Subject", subject), ("MessageStructure", structure)]
+            .into_iter()
+            .filter_map(|(name, it)| Some((name, it?)))
+            .collect())
+    }
+
     /// Replaces the members with those of the only entry of a batch.
     fn enter_entry(&mut self) -> Result<(), Fault> {
         let entries = self.0.remove("Entries");
@@ -62,8 +90,18 @@ fn invalid(reason: String) -> Fault {
     Fault::invalid("Target.Input", format!("The input of the universal target is refused: {reason}."), "")
 }
 
+/// What a universal target means.
+pub struct Translated {
+    /// The ordinary target.
+    pub target: ScheduleTarget,
+    /// The attributes of its message, which are not validated yet.
+    pub attributes: BTreeMap<String, MessageAttribute>,
+    /// The further members of a message for a topic, by name.
+    pub topic_members: Vec<(&'static str, String)>,
+}
+
 /// Returns the ordinary target for a universal one, or `None` if `given` is ordinary. Names are those of `scope`.
-pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<ScheduleTarget>, Fault> {
+pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Translated>, Fault> {
     let Some((_, action)) = given.arn.split_once(":scheduler:::aws-sdk:") else { return Ok(None) };
     if !UNIVERSAL_ACTIONS.contains(&action) {
         let known = UNIVERSAL_ACTIONS.join(", ");
@@ -76,6 +114,9 @@ pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Schedul
     let members = serde_json::from_str(&given.input)
         .map_err(|_| invalid("it must be a JSON object".to_owned()).because(Cause::NotJson))?;
     let (mut members, mut target) = (Members(members), given.clone());
+    let attributes =
+        if matches!(action, "sqs:sendMessage" | "sns:publish") { members.attributes()? } else { BTreeMap::new() };
+    let topic_members = if action == "sns:publish" { members.topic_members()? } else { Vec::new() };
     let arn = |service: &str, kind: &str, name: String| match name.starts_with("arn:") {
         true => name,
         false => format!("arn:{}:{service}:{}:{}:{kind}{name}", scope.partition(), scope.region(), scope.account()),
@@ -111,7 +152,7 @@ pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Schedul
         }
     };
     members.finish()?;
-    Ok(Some(target))
+    Ok(Some(Translated { target, attributes, topic_members }))
 }
 
 /// A URL whose host is not AWS's names a queue of this region.
@@ -134,7 +175,9 @@ mod tests {
         let scope = Scope::new("aws", "eu-west-1", AccountId::from_number(1).unwrap()).unwrap();
         let (arn, input) = (format!("arn:aws:scheduler:::aws-sdk:{action}"), input.to_owned());
         match translate(&ScheduleTarget { arn, input, ..ScheduleTarget::default() }, &scope) {
-            Ok(target) => target.map(|target| format!("{} {}", target.arn, target.input)).unwrap_or_default(),
+            Ok(target) => target
+                .map(|it| format!("{} {} {:?}", it.target.arn, it.target.input, it.attributes.keys()))
+                .unwrap_or_default(),
             Err(fault) => fault.to_string(),
         }
     }
@@ -166,7 +209,15 @@ mod tests {
                 "arn:aws:events:eu-west-1:000000000001:event-bus/default {}",
             ),
             ("eventbridge:putEvents", r#"{"Entries":[{},{}]}"#, "exactly one entry"),
-            ("sns:publish", r#"{"TopicArn":"arn:t","Message":"hi","Subject":"s"}"#, "member `Subject`"),
+            ("sns:publish", r#"{"TopicArn":"arn:t","Message":"hi","Subject":"a\nb"}"#, "one line"),
+            ("sns:publish", r#"{"TopicArn":"arn:t","Message":"hi","PhoneNumber":"1"}"#, "member `PhoneNumber`"),
+            (
+                "sns:publish",
+                r#"{"TopicArn":"t","Message":"m","MessageAttributes":{"a":{"DataType":"Binary","BinaryValue":"AA=="}}}"#,
+                r#"t m ["a"]"#,
+            ),
+            ("sns:publish", r#"{"TopicArn":"t","Message":"m","MessageAttributes":{"a":"b"}}"#, "must map each name"),
+            ("lambda:invoke", r#"{"FunctionName":"f","MessageAttributes":{}}"#, "member `MessageAttributes`"),
             ("sns:publish", r#"{"Message":"hi"}"#, "needs the member `TopicArn`"),
             ("sns:publish", "hi", "a JSON object"),
             ("lambda:invoke", r#"{"FunctionName":"f","InvocationType":"DryRun"}"#, "does not wait"),

@@ -14,8 +14,9 @@ use tokio_rustls::TlsConnector;
 use bascule_model::ambient::Clock;
 
 use crate::error::{Error, handshake};
+use crate::external::verifier::Verifier;
 use crate::inventory::{self, CertInfo};
-use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, provider, trust};
+use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, certificates, now_unix_s, provider, trust};
 use crate::server::key_pair_error;
 use crate::stream::{TlsStream, unbuffered};
 
@@ -47,13 +48,13 @@ pub fn outbound(roots: Roots<'_>, clock: &Arc<dyn Clock>) -> Result<OutboundConf
         }
         store.add_parsable_certificates(found.certs);
     }
+    let mut given = Vec::new();
     if let Roots::SystemAnd(bundle) | Roots::Only(bundle) = roots {
         trust(&mut store, bundle, now)?;
+        given = certificates(bundle, "CA bundle")?;
     }
-    if store.is_empty() {
-        return Err(Error::NoSystemRoots);
-    }
-    Ok(Arc::new(versions(clock)?.with_root_certificates(store).with_no_client_auth()))
+    let verifier = Arc::new(Verifier::new(store, given)?);
+    Ok(Arc::new(versions(clock)?.dangerous().with_custom_certificate_verifier(verifier).with_no_client_auth()))
 }
 
 /// Builds a mutual TLS client configuration from the source's certificate and CAs. Session resumption is off, and ALPN

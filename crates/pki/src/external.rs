@@ -1,4 +1,11 @@
 //! TLS to outside services, optionally with a connection's own CAs, client certificate and server name.
+//!
+//! In: a connection's TLS settings, and a socket.
+//! Out: a stream to a verified server, or the cause of the failure in plain words.
+//! Never: a connection whose server was not verified.
+
+mod causes;
+pub(crate) mod verifier;
 
 use std::sync::Arc;
 use std::{fmt, io};
@@ -20,6 +27,8 @@ use crate::material::{certificates, now_unix_s, provider};
 use crate::server::key_pair_error;
 use crate::stream::{TlsStream, unbuffered};
 use crate::{inventory, pem};
+
+pub use causes::cause_of;
 
 /// How a connection differs from the node's TLS configuration. It has no `Debug`, because it may hold a key.
 #[derive(Clone, Copy, Default)]

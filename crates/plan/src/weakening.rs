@@ -162,8 +162,12 @@ impl Review<'_> {
         for host in hosts(new).into_iter().filter(|host| !hosts(old).contains(host)) {
             self.add(format!("sends its credentials to another host, `{host}`"));
         }
-        if new.flag("Plaintext") && !old.flag("Plaintext") {
+        let is_plain = |it: &Definition| it.flag("Plaintext") || it.text("InvocationEndpoint").starts_with("http://");
+        if is_plain(new) && !is_plain(old) {
             self.add("turns off TLS".to_owned());
+        }
+        if old.flag("EnforceFormats") && !new.flag("EnforceFormats") {
+            self.add("no longer checks formats");
         }
         let (before, after) = (old.text("Compatibility"), new.text("Compatibility"));
         if !before.is_empty() && after != before && after != "FULL" {

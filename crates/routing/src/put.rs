@@ -316,7 +316,10 @@ impl EventPublisher {
         mode: PutMode,
     ) -> Result<(EventId, Option<Admitted>, Option<Invalid>), EntryError> {
         entry.check()?;
-        entry.check_from_outside()?;
+        // Tests stand in for the services of AWS.
+        if !(view.is_emulator && entry.source.starts_with("aws.")) {
+            entry.check_from_outside()?;
+        }
         let bus = permits.bus(find_bus(view, account, entry)?)?;
         audit::refuse_other_events(&bus)?;
         let scope = match &view.cluster {

@@ -19,7 +19,7 @@ use bascule_model::event::{EntryCode, EntryRefusal};
 use bascule_model::name::AccountId;
 use bascule_model::shares::Pool;
 use bascule_model::uid::Uid;
-use bascule_schema::Describes;
+use bascule_schema::{Describes, Formats};
 use bascule_view::validators::{CompiledVersion, Verdict};
 use bascule_view::{BusValidators, Validator, View};
 
@@ -27,7 +27,7 @@ use crate::error::EntryError;
 use crate::limits::{ACCOUNT_VALIDATION_LIMIT_THREADS, INLINE_VALIDATION_LIMIT_STEPS, VALIDATION_LIMIT_THREADS};
 use crate::stamp::MatchInput;
 
-pub use bascule_statemachine::control::validator::Mode;
+pub use bascule_view::validators::spec::Mode;
 
 /// The error code of a rejected event in the API, and so in its step.
 pub const REJECTED: &str = "ENTRY_SCHEMA_VIOLATED";
@@ -103,7 +103,7 @@ pub(crate) struct Validation {
     not_kept: Counter<u64>,
     account_threads: Mutex<BTreeMap<AccountId, Arc<Semaphore>>>,
     /// The versions that validators keep in memory, so that those of one account can share them.
-    compiled: Mutex<BTreeMap<(AccountId, Uid), Weak<CompiledVersion>>>,
+    compiled: Mutex<BTreeMap<(AccountId, Uid, Formats), Weak<CompiledVersion>>>,
 }
 
 impl Validation {
@@ -170,10 +170,11 @@ impl Validation {
             return compiled;
         }
         let mut all = self.compiled.lock();
-        let compiled = all.get(&(account, uid)).and_then(Weak::upgrade).unwrap_or_else(|| {
-            let new = Arc::new(CompiledVersion { uid, schema: OnceLock::new() });
+        let formats = validator.formats;
+        let compiled = all.get(&(account, uid, formats)).and_then(Weak::upgrade).unwrap_or_else(|| {
+            let new = Arc::new(CompiledVersion { uid, formats, schema: OnceLock::new() });
             all.retain(|_, compiled| compiled.strong_count() > 0);
-            all.insert((account, uid), Arc::downgrade(&new));
+            all.insert((account, uid, formats), Arc::downgrade(&new));
             new
         });
         validator.compiled.store(Some(Arc::clone(&compiled)));

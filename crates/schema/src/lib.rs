@@ -16,4 +16,4 @@ pub use can_match::{Candidate, Mismatch, can_match};
 pub use compatibility::{Compatibility, Incompatibility, check_compatibility};
 pub use error::{SchemaError, Violation};
 pub use infer::{InferError, Shape};
-pub use schema::{Describes, Draft, Format, Schema, openapi_to_draft4};
+pub use schema::{Describes, Draft, Format, Formats, Schema, openapi_to_draft4};

@@ -10,6 +10,7 @@
 
 mod document;
 mod explain;
+mod formats;
 mod graph;
 mod json;
 mod keywords;
@@ -42,6 +43,15 @@ pub enum Format {
     Draft2020,
     /// An OpenAPI 3.0 or 3.1 document.
     OpenApi3,
+}
+
+/// Whether the keyword `format` decides validity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Formats {
+    /// It only describes, which is the default of JSON Schema.
+    Ignored,
+    /// A string must have the format, if that is a known one.
+    Enforced,
 }
 
 /// The version of JSON Schema that [`Schema::document`] is written in.
@@ -115,12 +125,23 @@ impl fmt::Debug for Schema {
 impl Schema {
     /// Checks and compiles a schema. The worst ones take about a tenth of a second.
     pub fn compile(format: Format, content: &str) -> Result<Self, SchemaError> {
-        // This retriever refuses every address.
-        Self::compile_with(format, content, DefaultRetriever)
+        Self::compile_for(Formats::Ignored, format, content)
     }
 
-    fn compile_with(format: Format, content: &str, remotes: impl Retrieve + 'static) -> Result<Self, SchemaError> {
-        let (graph, describes) = read(format, content, remotes)?;
+    /// Like [`Self::compile`], for a validator that may check formats.
+    pub fn compile_for(formats: Formats, format: Format, content: &str) -> Result<Self, SchemaError> {
+        // This retriever refuses every address.
+        let (mut graph, describes) = read(format, content, DefaultRetriever)?;
+        if formats == Formats::Enforced {
+            formats::enforce(&mut graph);
+        }
+        Self::of((graph, describes))
+    }
+
+    fn of((mut graph, describes): (Graph, Describes)) -> Result<Self, SchemaError> {
+        let room = graph::IGNORED_LIMIT_KEYWORDS.saturating_sub(graph.ignored.len());
+        let misspelled: Vec<_> = formats::misspelled(&graph).take(room).collect();
+        graph.ignored.extend(misspelled);
         let units = Units::compile(&graph)?;
         Ok(Self { document: document::write(&graph), graph, units, describes })
     }

@@ -82,6 +82,8 @@ pub enum Feature {
     EncryptedQuotations,
     /// Customer-managed keys, key files, and the replacement of data keys.
     EncryptionKeys,
+    /// Validators that check `format`.
+    EnforcedFormats,
     /// Validators of events, and quarantined events.
     EventValidation,
     /// Wrapping ranges and `L-n` in cron expressions.
@@ -122,6 +124,10 @@ pub enum Feature {
     OutsideTargets,
     /// Partners, their event sources, and the buses of those.
     Partners,
+    /// Searches of the history with a pattern.
+    PatternSearch,
+    /// API destinations and OAuth servers without TLS.
+    PlainHttp,
     /// Redrive allow policies, a queue's time of change, and a message's group, sender and earlier receives.
     QueueAttributes,
     /// Alarms on the metrics of a queue.
@@ -156,6 +162,8 @@ pub enum Feature {
     RuleCreators,
     /// Apply checks that a rule and its targets are as they were when a change to them was authorized.
     RuleDigests,
+    /// The message attributes of universal targets.
+    ScheduleAttributes,
     /// The runs of schedules, and the lanes that deliver them.
     ScheduleRuns,
     /// Schedules with words in capitals, or with an offset as their time zone.
@@ -204,9 +212,6 @@ impl Feature {
     pub const fn level(self) -> u32 {
         match self {
             Self::Base => 0,
-            Self::DeadLetterQueueRedrive | Self::DeadLettersUnlimited => 3,
-            Self::DenyEverywhere | Self::ScheduleSpellings | Self::TargetRecovery => 3,
-            Self::UniqueIdentities | Self::AccountQuotas => 3,
             // Release 0.2.0.
             Self::Archives
             | Self::AuditAnchors
@@ -267,11 +272,13 @@ impl Feature {
             | Self::TargetControls
             | Self::TraceContext
             | Self::WebhookSources => 2,
-            Self::QueueAlarms | Self::ReusableRequestIds | Self::WebhookDeliveryIds => 3,
-            Self::AutomaticLogGroups | Self::ClusterSettings | Self::Ordering => 3,
-            Self::EarlyElections | Self::EncryptedQuotations | Self::SharedBodies => 3,
-            Self::KafkaLogins | Self::RsaRoleTokens | Self::ScheduledBackups => 3,
-            Self::AuditAcknowledgements | Self::RoleCertificates | Self::ShrinkBelowThree => 3,
+            Self::AccountQuotas | Self::AuditAcknowledgements | Self::AutomaticLogGroups | Self::ClusterSettings => 3,
+            Self::DeadLetterQueueRedrive | Self::DeadLettersUnlimited | Self::DenyEverywhere => 3,
+            Self::EarlyElections | Self::EncryptedQuotations | Self::EnforcedFormats | Self::KafkaLogins => 3,
+            Self::Ordering | Self::PatternSearch | Self::PlainHttp | Self::QueueAlarms | Self::ReusableRequestIds => 3,
+            Self::RoleCertificates | Self::RsaRoleTokens | Self::ScheduleAttributes | Self::ScheduleSpellings => 3,
+            Self::ScheduledBackups | Self::SharedBodies | Self::ShrinkBelowThree | Self::TargetRecovery => 3,
+            Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -22,6 +22,8 @@ use crate::kind::{CallLimits, MaySend};
 use crate::limits::QUOTED_LIMIT_CHARS;
 use crate::outcome::AttemptOutcome;
 
+pub use bascule_statemachine::codec::payload::MessageAttribute;
+
 /// The node services available to adapters.
 #[derive(Clone)]
 pub struct AdapterPorts {
@@ -136,6 +138,8 @@ pub struct Message {
     pub http: HttpParameters,
     /// The event's ordering key and sequence number, if the target is ordered.
     pub order: Option<KeyPosition>,
+    /// What the universal target of a schedule gives a message for a queue or topic.
+    pub attributes: Vec<MessageAttribute>,
 }
 
 /// The bytes that count towards the size of a batch.

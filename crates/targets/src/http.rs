@@ -24,7 +24,9 @@ impl From<Failure> for AttemptOutcome {
                 tracing::info!(why, "delivery blocked: the target's address is not allowed");
                 DeadLetterCode::NoPermissions
             }
-            Failure::PrivateAddress(_) | Failure::PlaintextForbidden => DeadLetterCode::NoPermissions,
+            Failure::PrivateAddress(_) | Failure::PlaintextForbidden | Failure::HttpForbidden => {
+                DeadLetterCode::NoPermissions
+            }
             Failure::Connection(_) => DeadLetterCode::ConnectionFailure,
             Failure::Timeout => DeadLetterCode::Timeout,
         };
@@ -33,7 +35,9 @@ impl From<Failure> for AttemptOutcome {
 }
 
 fn to_outcome(status: u16, retry_after: Option<&str>, now: Millis) -> AttemptOutcome {
-    let message = EventText::from(format!("the endpoint answered {status}"));
+    let name = http::StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason()).unwrap_or_default();
+    let redirect = if (300..=399).contains(&status) { ", and redirects are never followed" } else { "" };
+    let message = EventText::from(format!("the endpoint answered {}{redirect}", format!("{status} {name}").trim_end()));
     if retry_after.is_some_and(is_negative) && !(200..=299).contains(&status) {
         // In EventBridge, a negative `Retry-After` means "do not retry".
         return AttemptOutcome::refused(DeadLetterCode::ErrorFromTarget, message);

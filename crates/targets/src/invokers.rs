@@ -129,7 +129,8 @@ impl Invokers {
         let sink = self.sinks.get(&view, kind, lane).await?;
         let (trace, order) = (payload.trace(), payload.order());
         let trace_header = Some(payload.trace_header).filter(|header| !header.is_empty());
-        let message = Message { delivery, event, body: payload.body, trace_header, trace, http: http.clone(), order };
+        let (body, attributes) = (payload.body, payload.attributes);
+        let message = Message { delivery, event, body, trace_header, trace, http: http.clone(), order, attributes };
         // Another attempt may make the call, so each message brings its own check.
         let (may_send, views) = (Arc::clone(may_send), Arc::clone(&self.ports.view_store));
         Ok(sink.send(message, Arc::new(move || may_send() && is_current(&view, &views.current(), uid))).await)

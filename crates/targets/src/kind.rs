@@ -9,6 +9,7 @@ use bascule_authz::target_authz::{DeliveryPermit, INVOKE_TARGET};
 use bascule_egress::{Http, Outbound};
 use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::arn::{Arn, Scope};
+use bascule_model::destination::PLAIN_HTTP;
 use bascule_model::fault::Fault;
 use bascule_model::id::DeliveryId;
 use bascule_model::limits::CONCURRENT_LIMIT_CALLS;
@@ -274,6 +275,8 @@ pub struct TargetPorts {
     pub clock: Arc<dyn Clock>,
     /// The HTTPS client that enforces the egress policy. Target kinds must not open their own connections.
     pub http: Http,
+    /// The client for `http://` URLs, which reaches only the ranges of `delivery.allow_http`.
+    pub plain_http: Http,
     /// Opens other connections under the same policy.
     pub outbound: Outbound,
     /// The current view.
@@ -284,4 +287,11 @@ pub struct TargetPorts {
     pub role_tokens: Option<Arc<dyn RoleTokens>>,
     /// Where log groups are written.
     pub log: Arc<dyn Sink>,
+}
+
+impl TargetPorts {
+    /// Returns the node's client for a URL's scheme.
+    pub(crate) fn http_for(&self, url: &str, account: AccountId) -> Http {
+        if url.starts_with(PLAIN_HTTP) { &self.plain_http } else { &self.http }.for_account(account)
+    }
 }

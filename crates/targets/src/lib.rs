@@ -19,6 +19,7 @@ pub mod limits;
 pub mod log;
 pub mod message_key;
 pub mod outcome;
+pub mod plain_http;
 pub mod probe;
 pub mod recorder;
 pub mod region_only;

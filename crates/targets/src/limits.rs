@@ -37,6 +37,8 @@ pub const QUEUE_SPACE_WAIT_LIMIT_MS: u64 = 5_000;
 pub const HOPS_LIMIT_COUNT: u32 = 1;
 /// Maximum length of a peer's text in an error message.
 pub const QUOTED_LIMIT_CHARS: usize = 256;
+/// Maximum length of a URL in an error message.
+pub const QUOTED_URL_LIMIT_CHARS: usize = 128;
 /// Maximum open sinks of a node. Beyond that, the account with the most loses the one that was idle longest.
 pub const SINKS_LIMIT_COUNT: usize = 4_096;
 /// How long a sink without attempts stays open.

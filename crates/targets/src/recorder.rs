@@ -17,6 +17,7 @@ use bascule_model::target::Target;
 use bascule_model::uid::Uid;
 use bascule_view::{Lane, View};
 
+use crate::adapter::MessageAttribute;
 use crate::kind::{Invocation, Invoker};
 use crate::limits::{RECORDED_LIMIT_BYTES, RECORDED_LIMIT_DELIVERIES};
 use crate::message_key;
@@ -70,7 +71,9 @@ impl Recorder {
             query_string_parameters: invocation.http.query.iter().cloned().collect(),
             path_parameter_values: invocation.http.path_values.clone(),
         };
+        let text = |it: &MessageAttribute| (it.name.clone(), String::from_utf8_lossy(&it.value).into_owned());
         let delivery = RecordedDelivery {
+            message_attributes: invocation.payload.attributes.iter().map(text).collect(),
             sequence: 0,
             rule_arn: rule_arn(&invocation.view, lane).map(|arn| arn.to_string()).unwrap_or_default(),
             target_id: target.id.as_str().to_owned(),
@@ -91,7 +94,7 @@ fn size_bytes(delivery: &RecordedDelivery) -> usize {
     let values = delivery.http_parameters.iter().flat_map(|http| {
         http.header_parameters.values().chain(http.query_string_parameters.values()).chain(&http.path_parameter_values)
     });
-    values.chain([&delivery.body, &delivery.key]).map(String::len).sum()
+    values.chain(delivery.message_attributes.values()).chain([&delivery.body, &delivery.key]).map(String::len).sum()
 }
 
 impl Invoker for Recorder {

@@ -17,13 +17,8 @@ use crate::kinds;
 ///
 /// `stored` is the rule's target with the same id. If it has the same ARN, it keeps its route while that still works.
 #[must_use]
-pub fn resolve(
-    view: &View,
-    account: AccountId,
-    arn: &Arn,
-    stored: Option<&Target>,
-    is_emulator: bool,
-) -> Option<Route> {
+pub fn resolve(view: &View, account: AccountId, arn: &Arn, stored: Option<&Target>) -> Option<Route> {
+    let is_emulator = view.is_emulator;
     let kept = stored.filter(|stored| stored.arn == *arn).map(|stored| stored.route).filter(|route| match route {
         Route::Local | Route::Region => true,
         Route::Aws { connection } => claims::reaching(view, *connection, arn).is_some(),
@@ -127,7 +122,9 @@ mod tests {
         let arn = Arn::parse("Arn", &format!("arn:aws:{arn}")).unwrap();
         let target = Target::new(TargetId::parse("t").unwrap(), arn.clone()).unwrap();
         let stored = stored.map(|route| Target { route, ..target });
-        resolve(view, AccountId::from_number(11).unwrap(), &arn, stored.as_ref(), is_emulator)
+        let mut view = view.clone();
+        view.is_emulator = is_emulator;
+        resolve(&view, AccountId::from_number(11).unwrap(), &arn, stored.as_ref())
     }
 
     #[test]

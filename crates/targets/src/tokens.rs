@@ -85,11 +85,12 @@ impl Tokens for TargetTokens {
 
     fn bearer(&self) -> PortFuture<'_, Result<Option<Secret>, AttemptOutcome>> {
         Box::pin(async move {
-            let TargetPorts { oauth, http, clock, .. } = &*self.ports;
+            let TargetPorts { oauth, clock, .. } = &*self.ports;
             Ok(match &self.auth {
-                Auth::Oauth { .. } => Some(Secret::new(
-                    oauth.token(&http.for_account(self.account), &**clock, self.account, self.key, &self.auth).await?,
-                )),
+                Auth::Oauth { endpoint, .. } => {
+                    let http = self.ports.http_for(endpoint, self.account);
+                    Some(Secret::new(oauth.token(&http, &**clock, self.account, self.key, &self.auth).await?))
+                }
                 Auth::RoleToken { audience } => Some(self.role_bearer(audience).await?),
                 Auth::Token { token } => Some(token.clone()),
                 _ => None,

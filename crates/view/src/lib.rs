@@ -11,6 +11,7 @@ mod archives;
 pub mod builtin_policies;
 mod buses;
 pub mod claims;
+mod emulator;
 mod entries;
 pub mod freshness;
 pub mod group_selector;
@@ -89,6 +90,8 @@ pub struct View {
     pub revocations: Revocations,
     /// Customer-managed keys and data keys.
     pub keys: KeyIndex,
+    /// Set only by `basculed dev --emulator`, which accepts what tests make up. Nothing that is stored sets it.
+    pub is_emulator: bool,
     pub(crate) regions: Regions,
     settings: ClusterSettings,
     audit_anchors: Map<(NodeId, bool), AuditAnchor>,

@@ -27,6 +27,8 @@ struct PendingViewUpdates {
     /// Completed matcher merges.
     merged: Vec<(Uid, MergeResult)>,
     index: ControlIndex,
+    /// The region that the emulator is to show from now on.
+    emulated_region: Option<String>,
     stopped: bool,
 }
 
@@ -92,6 +94,12 @@ impl ViewStore {
         self.reached.subscribe()
     }
 
+    /// Makes the following views those of the emulator, in this region. Their index does not show the change.
+    pub fn emulate(&self, region: &str) {
+        self.waiting.lock().emulated_region = Some(region.to_owned());
+        self.wake.notify_all();
+    }
+
     /// Stops the builder thread.
     pub fn stop(&self) {
         self.waiting.lock().stopped = true;
@@ -99,18 +107,20 @@ impl ViewStore {
     }
 
     fn build(self: &Arc<Self>, spawn: &dyn Spawn) {
+        let mut emulated_region = None;
         loop {
             let (rebuilt, effects, merged, index) = {
                 let mut waiting = self.waiting.lock();
                 let is_idle = |waiting: &mut PendingViewUpdates| {
                     let news = waiting.rebuilt.is_some() || waiting.index > *self.reached.borrow();
-                    !news && waiting.merged.is_empty() && !waiting.stopped
+                    !news && waiting.merged.is_empty() && waiting.emulated_region.is_none() && !waiting.stopped
                 };
                 self.wake.wait_while(&mut waiting, is_idle);
                 if waiting.stopped {
                     return;
                 }
                 let waiting = &mut *waiting;
+                emulated_region = waiting.emulated_region.take().or(emulated_region);
                 let (effects, merged) = (mem::take(&mut waiting.effects), mem::take(&mut waiting.merged));
                 (waiting.rebuilt.take(), effects, merged, waiting.index)
             };
@@ -120,6 +130,7 @@ impl ViewStore {
             };
             next.apply_effects(effects);
             merged.into_iter().for_each(|(bus, merged)| next.merged(bus, merged));
+            emulated_region.iter().for_each(|region| next.emulate(region));
             next.index = index;
             let merges = next.merges();
             self.root.store(Arc::new(next));

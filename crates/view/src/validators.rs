@@ -1,4 +1,10 @@
 //! The view's validators, by bus, source and detail type.
+//!
+//! In: the stored validators.
+//! Out: the one that applies to an event, with its compiled schema.
+//! Never: compiling a schema while the view is built.
+
+pub mod spec;
 
 use std::sync::{Arc, OnceLock};
 
@@ -6,13 +12,14 @@ use arc_swap::ArcSwapOption;
 
 use bascule_model::shares::Lease;
 use bascule_model::uid::Uid;
-use bascule_schema::{Schema, SchemaError, Violation};
+use bascule_schema::{Formats, Schema, SchemaError, Violation};
 use bascule_statemachine::codec::control::schemas::SCHEMA_KIND;
 use bascule_statemachine::control::archive::BUS_KIND;
-use bascule_statemachine::control::validator::{ANY, KIND, Mode, ValidatorSpec};
 
 use crate::persistent::Map;
 use crate::{Resource, SchemaVersion, View};
+
+use spec::{ANY, KIND, Mode, ValidatorSpec};
 
 /// A validator's settings.
 #[derive(Debug)]
@@ -25,6 +32,8 @@ pub struct Validator {
     pub schema: Option<(String, Uid)>,
     /// The version of the schema; `None` for the newest.
     pub version: Option<u32>,
+    /// Whether `format` is checked.
+    pub formats: Formats,
     /// A cache of the version that it used last, which this keeps in memory.
     pub compiled: ArcSwapOption<CompiledVersion>,
 }
@@ -60,6 +69,7 @@ impl Validators {
             mode: if spec.mode() == Mode::Unspecified { Mode::Reject } else { spec.mode() },
             schema: resource.referred(SCHEMA_KIND).map(|(name, uid)| (name.to_owned(), uid)),
             version: Some(spec.schema_version).filter(|version| *version > 0),
+            formats: if spec.enforce_formats { Formats::Enforced } else { Formats::Ignored },
             compiled: ArcSwapOption::empty(),
         };
         let mut of_bus = self.0.remove(&bus).unwrap_or_default();
@@ -105,6 +115,8 @@ impl View {
 pub struct CompiledVersion {
     /// The version's uid.
     pub uid: Uid,
+    /// Whether `format` is checked.
+    pub formats: Formats,
     /// With its share of the account's memory. Without room there it stays empty, and each event compiles it.
     pub schema: OnceLock<(Result<Schema, SchemaError>, Lease)>,
 }
@@ -118,7 +130,7 @@ impl CompiledVersion {
         if let Some((schema, _)) = self.schema.get() {
             return verdict(schema);
         }
-        let schema = Schema::compile(version.format, &version.content);
+        let schema = Schema::compile_for(self.formats, version.format, &version.content);
         let (result, kib) = (verdict(&schema), schema.as_ref().map_or(0, Schema::memory_bytes).div_ceil(1_024));
         if let Some(share) = take_kib(kib as u64) {
             // Another thread may have been faster.

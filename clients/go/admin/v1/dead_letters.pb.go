@@ -249,7 +249,11 @@ type DeadLetter struct {
 	// When delivery was abandoned.
 	DeadLetteredTime *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=dead_lettered_time,json=deadLetteredTime,proto3" json:"dead_lettered_time,omitempty"`
 	// The complete event as JSON. Empty if `omit_event` is set or the event cannot be decrypted.
-	Event         string `protobuf:"bytes,8,opt,name=event,proto3" json:"event,omitempty"`
+	Event string `protobuf:"bytes,8,opt,name=event,proto3" json:"event,omitempty"`
+	// Attribute `SCHEDULE_ARN`: the schedule, if this is a run. Empty whenever `event` is.
+	ScheduleArn string `protobuf:"bytes,11,opt,name=schedule_arn,json=scheduleArn,proto3" json:"schedule_arn,omitempty"`
+	// Attribute `SCHEDULED_TIME`: when the run was due, in RFC 3339. Empty whenever `schedule_arn` is.
+	ScheduledTime string `protobuf:"bytes,12,opt,name=scheduled_time,json=scheduledTime,proto3" json:"scheduled_time,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -350,6 +354,20 @@ func (x *DeadLetter) GetDeadLetteredTime() *timestamppb.Timestamp {
 func (x *DeadLetter) GetEvent() string {
 	if x != nil {
 		return x.Event
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetScheduleArn() string {
+	if x != nil {
+		return x.ScheduleArn
+	}
+	return ""
+}
+
+func (x *DeadLetter) GetScheduledTime() string {
+	if x != nil {
+		return x.ScheduledTime
 	}
 	return ""
 }
@@ -1038,7 +1056,7 @@ const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x82\x01\n" +
 	"\x17ListDeadLettersResponse\x12?\n" +
 	"\fdead_letters\x18\x01 \x03(\v2\x1c.bascule.admin.v1.DeadLetterR\vdeadLetters\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xaa\x04\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x9a\x05\n" +
 	"\n" +
 	"DeadLetter\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12'\n" +
@@ -1055,7 +1073,9 @@ const file_bascule_admin_v1_dead_letters_proto_rawDesc = "" +
 	"\x19exhausted_retry_condition\x18\x06 \x01(\x0e2).bascule.admin.v1.ExhaustedRetryConditionB\x1d\xca\xc1\x18\x19EXHAUSTED_RETRY_CONDITIONR\x17exhaustedRetryCondition\x129\n" +
 	"\x0eretry_attempts\x18\a \x01(\rB\x12\xca\xc1\x18\x0eRETRY_ATTEMPTSR\rretryAttempts\x12H\n" +
 	"\x12dead_lettered_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10deadLetteredTime\x12\x19\n" +
-	"\x05event\x18\b \x01(\tB\x03\x80\x01\x01R\x05event\"\x8e\x03\n" +
+	"\x05event\x18\b \x01(\tB\x03\x80\x01\x01R\x05event\x123\n" +
+	"\fschedule_arn\x18\v \x01(\tB\x10\xca\xc1\x18\fSCHEDULE_ARNR\vscheduleArn\x129\n" +
+	"\x0escheduled_time\x18\f \x01(\tB\x12\xca\xc1\x18\x0eSCHEDULED_TIMER\rscheduledTime\"\x8e\x03\n" +
 	"\x19RedriveDeadLettersRequest\x12*\n" +
 	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12!\n" +
 	"\tevent_ids\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\beventIds\x12#\n" +

@@ -538,8 +538,10 @@ type RecordedDelivery struct {
 	Key string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	// For API Gateway: the parameters, with values taken from the event.
 	HttpParameters *v1.HttpParameters `protobuf:"bytes,9,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The attributes that a schedule's universal target gives its message, as text. The subject is `AWS.SNS.Subject`.
+	MessageAttributes map[string]string `protobuf:"bytes,10,rep,name=message_attributes,json=messageAttributes,proto3" json:"message_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *RecordedDelivery) Reset() {
@@ -635,6 +637,13 @@ func (x *RecordedDelivery) GetHttpParameters() *v1.HttpParameters {
 	return nil
 }
 
+func (x *RecordedDelivery) GetMessageAttributes() map[string]string {
+	if x != nil {
+		return x.MessageAttributes
+	}
+	return nil
+}
+
 var File_bascule_admin_v1_deliveries_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
@@ -675,7 +684,7 @@ const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\".bascule.admin.v1.RecordedDeliveryR\n" +
 	"deliveries\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xac\x02\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xdc\x03\n" +
 	"\x10RecordedDelivery\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12\x19\n" +
 	"\brule_arn\x18\x02 \x01(\tR\aruleArn\x12\x1b\n" +
@@ -687,7 +696,12 @@ const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"deliveryId\x12\x12\n" +
 	"\x04body\x18\a \x01(\tR\x04body\x12\x10\n" +
 	"\x03key\x18\b \x01(\tR\x03key\x12C\n" +
-	"\x0fhttp_parameters\x18\t \x01(\v2\x1a.bascule.v1.HttpParametersR\x0ehttpParameters*\xd4\x01\n" +
+	"\x0fhttp_parameters\x18\t \x01(\v2\x1a.bascule.v1.HttpParametersR\x0ehttpParameters\x12h\n" +
+	"\x12message_attributes\x18\n" +
+	" \x03(\v29.bascule.admin.v1.RecordedDelivery.MessageAttributesEntryR\x11messageAttributes\x1aD\n" +
+	"\x16MessageAttributesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01*\xd4\x01\n" +
 	"\rDeliveryState\x12\x1e\n" +
 	"\x1aDELIVERY_STATE_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16DELIVERY_STATE_FLOWING\x10\x01\x12\x17\n" +
@@ -714,7 +728,7 @@ func file_bascule_admin_v1_deliveries_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_deliveries_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_bascule_admin_v1_deliveries_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_bascule_admin_v1_deliveries_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_bascule_admin_v1_deliveries_proto_goTypes = []any{
 	(DeliveryState)(0),                     // 0: bascule.admin.v1.DeliveryState
 	(*DescribeDeliveryRequest)(nil),        // 1: bascule.admin.v1.DescribeDeliveryRequest
@@ -723,24 +737,26 @@ var file_bascule_admin_v1_deliveries_proto_goTypes = []any{
 	(*ListRecordedDeliveriesRequest)(nil),  // 4: bascule.admin.v1.ListRecordedDeliveriesRequest
 	(*ListRecordedDeliveriesResponse)(nil), // 5: bascule.admin.v1.ListRecordedDeliveriesResponse
 	(*RecordedDelivery)(nil),               // 6: bascule.admin.v1.RecordedDelivery
-	(*timestamppb.Timestamp)(nil),          // 7: google.protobuf.Timestamp
-	(*v1.HttpParameters)(nil),              // 8: bascule.v1.HttpParameters
+	nil,                                    // 7: bascule.admin.v1.RecordedDelivery.MessageAttributesEntry
+	(*timestamppb.Timestamp)(nil),          // 8: google.protobuf.Timestamp
+	(*v1.HttpParameters)(nil),              // 9: bascule.v1.HttpParameters
 }
 var file_bascule_admin_v1_deliveries_proto_depIdxs = []int32{
 	3, // 0: bascule.admin.v1.DescribeDeliveryResponse.targets:type_name -> bascule.admin.v1.TargetDelivery
 	0, // 1: bascule.admin.v1.TargetDelivery.state:type_name -> bascule.admin.v1.DeliveryState
-	7, // 2: bascule.admin.v1.TargetDelivery.last_error_time:type_name -> google.protobuf.Timestamp
+	8, // 2: bascule.admin.v1.TargetDelivery.last_error_time:type_name -> google.protobuf.Timestamp
 	6, // 3: bascule.admin.v1.ListRecordedDeliveriesResponse.deliveries:type_name -> bascule.admin.v1.RecordedDelivery
-	8, // 4: bascule.admin.v1.RecordedDelivery.http_parameters:type_name -> bascule.v1.HttpParameters
-	1, // 5: bascule.admin.v1.Deliveries.DescribeDelivery:input_type -> bascule.admin.v1.DescribeDeliveryRequest
-	4, // 6: bascule.admin.v1.Deliveries.ListRecordedDeliveries:input_type -> bascule.admin.v1.ListRecordedDeliveriesRequest
-	2, // 7: bascule.admin.v1.Deliveries.DescribeDelivery:output_type -> bascule.admin.v1.DescribeDeliveryResponse
-	5, // 8: bascule.admin.v1.Deliveries.ListRecordedDeliveries:output_type -> bascule.admin.v1.ListRecordedDeliveriesResponse
-	7, // [7:9] is the sub-list for method output_type
-	5, // [5:7] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	9, // 4: bascule.admin.v1.RecordedDelivery.http_parameters:type_name -> bascule.v1.HttpParameters
+	7, // 5: bascule.admin.v1.RecordedDelivery.message_attributes:type_name -> bascule.admin.v1.RecordedDelivery.MessageAttributesEntry
+	1, // 6: bascule.admin.v1.Deliveries.DescribeDelivery:input_type -> bascule.admin.v1.DescribeDeliveryRequest
+	4, // 7: bascule.admin.v1.Deliveries.ListRecordedDeliveries:input_type -> bascule.admin.v1.ListRecordedDeliveriesRequest
+	2, // 8: bascule.admin.v1.Deliveries.DescribeDelivery:output_type -> bascule.admin.v1.DescribeDeliveryResponse
+	5, // 9: bascule.admin.v1.Deliveries.ListRecordedDeliveries:output_type -> bascule.admin.v1.ListRecordedDeliveriesResponse
+	8, // [8:10] is the sub-list for method output_type
+	6, // [6:8] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_deliveries_proto_init() }
@@ -754,7 +770,7 @@ func file_bascule_admin_v1_deliveries_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_deliveries_proto_rawDesc), len(file_bascule_admin_v1_deliveries_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,5 +1,7 @@
 //! What differs between the services of AWS: how to build a request and read its reply. Nothing here does I/O.
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::Method;
 use percent_encoding::utf8_percent_encode;
@@ -71,6 +73,14 @@ impl Entry<'_> {
         let group = self.key.clone().map(|group| ("MessageGroupId", group));
         let id = is_fifo.then(|| ("MessageDeduplicationId", self.message.delivery.to_string()));
         group.into_iter().chain(id).collect()
+    }
+
+    /// The message's attributes: the name, the type, and the member and text of the value.
+    pub(super) fn attributes(&self) -> impl Iterator<Item = (&str, &str, &'static str, String)> {
+        self.message.attributes.iter().map(|it| match it.data_type.starts_with("Binary") {
+            true => (&*it.name, &*it.data_type, "BinaryValue", STANDARD.encode(&it.value)),
+            false => (&*it.name, &*it.data_type, "StringValue", String::from_utf8_lossy(&it.value).into_owned()),
+        })
     }
 
     /// The trace header, or else the trace context in X-Ray's form.

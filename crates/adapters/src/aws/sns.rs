@@ -1,6 +1,7 @@
 //! Publishes to an SNS topic with `PublishBatch`.
 
 use bascule_egress::HttpResponse;
+use bascule_model::schedule::TOPIC_MEMBER_PREFIX;
 use bascule_model::target::Target;
 use bascule_targets::outcome::AttemptOutcome;
 
@@ -43,16 +44,25 @@ impl Service for Topic {
         let has_room =
             entries.iter().map(|it| it.text.len() + TRACE_ATTRIBUTES_BYTES).sum::<usize>() <= BATCH_LIMIT_BYTES;
         for (at, entry) in entries.iter().enumerate() {
-            let own = [("Id", at.to_string()), ("Message", entry.text.to_owned())];
-            for (name, value) in own.into_iter().chain(entry.group_members(self.is_fifo)) {
+            let (mut members, mut attributes) =
+                (vec![("Id", at.to_string()), ("Message", entry.text.to_owned())], Vec::new());
+            for (name, data_type, member, value) in entry.attributes() {
+                match name.strip_prefix(TOPIC_MEMBER_PREFIX) {
+                    Some(name) => members.push((name, value)),
+                    None => attributes.push((name, data_type, member, value)),
+                }
+            }
+            for (name, value) in members.into_iter().chain(entry.group_members(self.is_fifo)) {
                 form.push_str(&format!("&PublishBatchRequestEntries.member.{}.{name}={}", at + 1, encoded(&value)));
             }
-            // The call's trace header cannot describe a batch of several traces.
-            let trace = entry.message.trace.iter().filter(|_| has_room).flat_map(|context| context.headers());
-            for (nth, (name, value)) in trace.enumerate() {
+            // The call's trace header cannot describe a batch of several traces. Further attributes could exceed the
+            // limits that the schedule's own were checked against.
+            let trace = entry.message.trace.iter().filter(|_| has_room && entry.message.attributes.is_empty());
+            attributes.extend(trace.flat_map(|it| it.headers()).map(|(name, it)| (name, "String", "StringValue", it)));
+            for (nth, (name, data_type, member, value)) in attributes.into_iter().enumerate() {
                 let it = format!("&PublishBatchRequestEntries.member.{}.MessageAttributes.entry.{}", at + 1, nth + 1);
-                let value = encoded(&value);
-                form.push_str(&format!("{it}.Name={name}{it}.Value.DataType=String{it}.Value.StringValue={value}"));
+                let [name, data_type, value] = [name, data_type, &value].map(encoded);
+                form.push_str(&format!("{it}.Name={name}{it}.Value.DataType={data_type}{it}.Value.{member}={value}"));
             }
         }
         Ok(Call::form(&form).traced(entries))

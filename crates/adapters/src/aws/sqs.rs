@@ -59,6 +59,9 @@ impl Service for Queue {
             for (name, value) in entry.group_members(self.is_fifo) {
                 item[name] = json!(value);
             }
+            for (name, data_type, member, value) in entry.attributes() {
+                item["MessageAttributes"][name] = json!({"DataType": data_type, member: value});
+            }
             if let Some(trace) = entry.trace() {
                 item["MessageSystemAttributes"] =
                     json!({"AWSTraceHeader": {"DataType": "String", "StringValue": trace}});

@@ -28,7 +28,16 @@ fn service_with(resource: &str, settings: KindSettings) -> Result<(Box<dyn Servi
 fn message() -> Message {
     let event = Bytes::from_static(EVENT.as_bytes());
     let (delivery, http) = (DeliveryId([1; 16]), HttpParameters::default());
-    Message { delivery, body: event.clone(), event, trace_header: None, trace: None, http, order: None }
+    Message {
+        delivery,
+        body: event.clone(),
+        event,
+        trace_header: None,
+        trace: None,
+        http,
+        order: None,
+        attributes: Vec::new(),
+    }
 }
 
 /// The request as text, or the outcome if it cannot be built.
@@ -91,6 +100,28 @@ fn requests_carry_ids_keys_and_the_event() {
     assert!(
         !request("sqs q", group("g"), &message()).contains(ID) && !request("sns t", none(), &message()).contains(ID)
     );
+}
+
+#[test]
+fn the_attributes_of_a_schedule_reach_queues_and_topics() {
+    let attribute = |(name, data_type, value): (&str, &str, &'static str)| bascule_targets::adapter::MessageAttribute {
+        name: name.to_owned(),
+        data_type: data_type.to_owned(),
+        value: value.into(),
+    };
+    let all = [("a", "String.Array", "[1]"), ("b", "Binary", "\0"), ("AWS.SNS.Subject", "String", "a&b")];
+    let message = Message { attributes: all.map(attribute).into(), ..message() };
+    for (resource, expected) in [
+        ("sns t", ".member.1.Subject=a%26b&"),
+        ("sns t", "entry.1.Value.DataType=String.Array&"),
+        ("sns t", "entry.1.Value.StringValue=%5B1%5D&"),
+        ("sns t", "entry.2.Value.BinaryValue=AA%3D%3D"),
+        ("sqs q", r#""BinaryValue":"AA==""#),
+    ] {
+        let text = request(resource, KindSettings::None, &message);
+        assert!(text.contains(expected), "{resource}: expected {expected} in {text}");
+    }
+    assert!(!request("sns t", KindSettings::None, &message).contains("AWS.SNS"));
 }
 
 #[test]

@@ -35,7 +35,7 @@ pub(crate) async fn handle(
     client: &ClientInfo,
     request: &Request,
 ) -> Result<Response, AwsError> {
-    let Some(dev) = dev.filter(|dev| dev.emulator) else {
+    let Some(dev) = dev.filter(|dev| dev.emulator.is_some()) else {
         return Err(AwsError::new(
             404,
             "UnknownOperationException",

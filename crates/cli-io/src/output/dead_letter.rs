@@ -18,6 +18,8 @@ pub fn list(letters: &[DeadLetter], rest: RemainingItems) -> CommandOutput {
         ("MESSAGE", "ERROR_MESSAGE"),
     ];
     let more = [("TARGET ARN", "TARGET_ARN"), ("EXHAUSTED", "EXHAUSTED_RETRY_CONDITION")];
+    let are_runs = letters.iter().any(|letter| !letter.schedule_arn.is_empty());
+    let columns = columns.map(|it| if are_runs && it.0 == "RULE" { ("SCHEDULE", "SCHEDULE_ARN") } else { it });
     let mut view = CommandOutput::list("DeadLetters", Record::all(letters), &columns, &more, "no dead letters");
     if rest == RemainingItems::More {
         view.add(OutputBlock::Line("there are more dead letters; raise `--limit` to list them".to_owned()));

@@ -2,17 +2,26 @@
 
 use bascule_api::time::millis;
 use bascule_api::v1::{
-    DeliveryAttempt, Diagnosis, EventArrival, EventOriginKind, ExplainEventResponse, ExplainedDelivery,
+    DeliveryAttempt, Diagnosis, EventArrival, EventOriginKind, EventOutcome, ExplainEventResponse, ExplainedDelivery,
     HistoryCoverage, SearchEventsResponse,
 };
 use bascule_model::quote;
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock};
+use crate::output::{Column, CommandOutput, OutputBlock};
 
 /// The most bus names in the line that says where an event was looked for.
 const NAMED_BUSES_MAX_COUNT: usize = 10;
+
+const RUN_COLUMNS: [Column; 4] =
+    [("STARTED", "ReceivedTime"), ("ID", "EventId"), ("OUTCOME", "Outcome"), ("FROM", "Origin.Name")];
+const GROUP_PREFIX: &str = "schedule-group/";
+
+/// Returns what names a group of schedules in place of a bus.
+pub fn of_group(group: &str) -> String {
+    format!("{GROUP_PREFIX}{group}")
+}
 
 /// An event that some buses know. `headline` is the one whose answer comes first.
 pub fn explanation(
@@ -22,7 +31,10 @@ pub fn explanation(
     notes: &[String],
 ) -> CommandOutput {
     let top = headline.and_then(|it| it.diagnosis.clone()).unwrap_or_default();
-    let place = headline.map(|it| format!(" on the bus `{}`", bus_name(it))).unwrap_or_default();
+    let place = headline.map_or_else(String::new, |it| match group_name(it) {
+        Some(group) => format!(" in the schedule group `{group}`"),
+        None => format!(" on the bus `{}`", bus_name(it)),
+    });
     let blocks = |is_wide: bool| {
         let mut parts = vec![answer(&top, &place)];
         for bus in buses {
@@ -69,7 +81,13 @@ pub fn recent_events(bus: &str, found: &SearchEventsResponse) -> CommandOutput {
     }
     let more = [("ORIGIN", "Origin.Kind"), ("FROM", "Origin.Name")];
     let none = format!("no such events on the bus `{bus}`; name another with --bus");
-    let mut view = CommandOutput::list("Events", Record::all(&found.events), &columns, &more, &none);
+    let records = Record::all(&found.events);
+    let mut view = match bus.strip_prefix(GROUP_PREFIX) {
+        Some(group) => {
+            CommandOutput::list("Events", records, &RUN_COLUMNS, &[], &format!("no such runs in the group `{group}`"))
+        }
+        None => CommandOutput::list("Events", records, &columns, &more, &none),
+    };
     let coverage = found.coverage.clone().unwrap_or_default();
     view.json = view.json.record("Coverage", Record::of(&coverage)).text("NextToken", &found.next_page_token);
     let end = match found.next_page_token.as_str() {
@@ -80,6 +98,28 @@ pub fn recent_events(bus: &str, found: &SearchEventsResponse) -> CommandOutput {
         view.add(notes);
     }
     view
+}
+
+/// Adds a schedule's last runs to its description, or why they are not known.
+pub fn add_last_runs(view: &mut CommandOutput, group: &str, found: Result<&SearchEventsResponse, &str>) {
+    let found = match found {
+        Ok(found) => found,
+        Err(why) => return view.add(OutputBlock::Line(format!("note: the last runs cannot be shown: {why}"))),
+    };
+    let none = match found.next_page_token.as_str() {
+        "" => "no run is in the history",
+        _ => "no run is among the account's newest; `bascule event search --schedule NAME` looks further",
+    };
+    let runs = CommandOutput::list("LastRuns", Record::all(&found.events), &RUN_COLUMNS[..3], &[], none);
+    view.add(OutputBlock::Line("Last runs:".to_owned()));
+    runs.parts.into_iter().for_each(|part| view.add(part));
+    let failed = found.events.iter().find(|run| run.outcome() != EventOutcome::Delivered);
+    let advice =
+        failed.map(|run| format!("See why with `bascule event explain {} --schedule-group {group}`.", run.event_id));
+    let gaps = found.coverage.iter().flat_map(|it| it.gaps.clone());
+    note_block(advice.into_iter().chain(gaps)).into_iter().for_each(|notes| view.add(notes));
+    let runs = Record::all(&found.events).into_iter().map(RecordValue::Record).collect();
+    view.json = std::mem::replace(&mut view.json, Record::new()).items("LastRuns", runs);
 }
 
 fn json(id: &str, top: &Diagnosis, buses: &[ExplainEventResponse], notes: &[String]) -> Record {
@@ -96,12 +136,15 @@ fn answer(top: &Diagnosis, place: &str) -> OutputBlock {
 }
 
 fn bus_blocks(bus: &ExplainEventResponse, top: &Diagnosis, is_wide: bool) -> Vec<OutputBlock> {
-    let fields = Record::new().text("Bus", &bus.event_bus_arn).text("Source", &bus.source);
+    let is_run = group_name(bus).is_some();
+    let fields = Record::new()
+        .text(if is_run { "ScheduleGroup" } else { "Bus" }, &bus.event_bus_arn)
+        .text("Source", &bus.source);
     let fields = fields.text("DetailType", &bus.detail_type).text("Event", if is_wide { &bus.event } else { "" });
     let mut parts = vec![OutputBlock::Fields(fields.flat())];
     for arrival in &bus.arrivals {
         let mut lines = arrival_lines(arrival);
-        lines.extend(arrival.deliveries.iter().flat_map(|delivery| delivery_lines(delivery, top)));
+        lines.extend(arrival.deliveries.iter().flat_map(|delivery| delivery_lines(delivery, top, is_run)));
         parts.push(OutputBlock::Block(lines));
     }
     let mut missed = Vec::new();
@@ -146,10 +189,11 @@ fn arrival_lines(arrival: &EventArrival) -> Vec<String> {
     lines
 }
 
-fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis) -> Vec<String> {
+fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis, is_run: bool) -> Vec<String> {
     let ExplainedDelivery { rule_name, target_id, target_arn, .. } = delivery;
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let mut lines = vec![match rule_name.as_str() {
+        _ if is_run => format!("  target {target_arn}: {}", outcome(&diagnosis)),
         "" => format!("  a target that was removed: {}", outcome(&diagnosis)),
         _ => format!("  rule `{rule_name}`, target `{target_id}` ({target_arn}): {}", outcome(&diagnosis)),
     }];
@@ -213,6 +257,10 @@ fn bus_name(answer: &ExplainEventResponse) -> &str {
     answer.event_bus_arn.split_once(":event-bus/").map_or(answer.event_bus_arn.as_str(), |(_, name)| name)
 }
 
+fn group_name(answer: &ExplainEventResponse) -> Option<&str> {
+    answer.event_bus_arn.splitn(6, ':').nth(5)?.strip_prefix(GROUP_PREFIX)
+}
+
 fn outcome(diagnosis: &Diagnosis) -> &'static str {
     diagnosis.outcome().as_str_name().trim_start_matches("EVENT_OUTCOME_")
 }
@@ -237,7 +285,7 @@ mod tests {
         let mut attempts = vec![attempt(DeliveryAttemptResult::KeyUnavailable); 9];
         attempts.push(attempt(DeliveryAttemptResult::Delivered));
         let delivery = ExplainedDelivery { attempts, ..ExplainedDelivery::default() };
-        let lines = delivery_lines(&delivery, &Diagnosis::default());
+        let lines = delivery_lines(&delivery, &Diagnosis::default(), false);
         let expected =
             ["    -  attempt 1, 0 ms, KEY_UNAVAILABLE", "    -  still the same", "    -  attempt 1, 0 ms, DELIVERED"];
         assert_eq!(lines[1..].join("\n"), expected.join("\n"));

@@ -86,7 +86,7 @@ pub struct List {
 
 /// Names the bus or the group of schedules as the API does.
 fn owner(bus: &str, schedule_group: Option<&str>) -> String {
-    schedule_group.map_or_else(|| bus.to_owned(), |group| format!("schedule-group/{group}"))
+    schedule_group.map_or_else(|| bus.to_owned(), bascule_cli_io::output::history::of_group)
 }
 
 async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

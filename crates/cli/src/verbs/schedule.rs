@@ -7,15 +7,17 @@ use bascule_api::fields::Fields;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
     ActionAfterCompletion, CreateScheduleRequest, FlexibleTimeWindow, ListSchedulesRequest, ScheduleState,
+    SearchEventsRequest,
 };
 use bascule_cli_io::error::Error;
-use bascule_cli_io::output::{Column, OutputBlock};
+use bascule_cli_io::output::{Column, OutputBlock, history};
 use bascule_model::cause::Cause;
 use bascule_model::schedule::timetable::local_time;
 use bascule_model::time::Millis;
 use bascule_plan::catalog::schedules::SCHEDULE;
 use bascule_plan::current::generic::describe;
 
+use crate::verbs::event::search::search;
 use crate::verbs::resource::flags::{document, one_of};
 use crate::verbs::resource::{self, set_field};
 use crate::verbs::role::least::Purpose;
@@ -30,6 +32,10 @@ const COLUMNS: [Column; 5] = [
 ];
 const WIDE: [Column; 3] = [("TARGET", "Target.Arn"), ("CREATED", "CreationDate"), ("ARN", "Arn")];
 
+const LAST_RUNS_COUNT: u32 = 5;
+/// A page examines some thousand runs of the whole account.
+const LAST_RUNS_PAGES_COUNT: usize = 5;
+
 /// The subcommands.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
@@ -40,7 +46,7 @@ pub enum Verb {
     Create(Box<Change>),
     /// List the account's schedules
     List(List),
-    /// Show everything about a schedule, with its next due times
+    /// Show everything about a schedule, with its next due times and its last runs
     Describe(Describe),
     /// Update a schedule; omitted settings stay unchanged
     #[command(group = ArgGroup::new("change").required(true).multiple(true).args(SETTINGS))]
@@ -273,6 +279,16 @@ async fn put(old: Option<Fields>, args: Change, ctx: &mut CliContext) -> Result<
     Ok(outcome)
 }
 
+async fn show(Describe { named, reading }: Describe, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    let mut outcome = resource::describe(&SCHEDULE, named.key(), reading, ctx).await?.outcome;
+    let event_bus_name = history::of_group(&named.group);
+    let filter = SearchEventsRequest { event_bus_name, schedule: named.name, ..Default::default() };
+    let client = ctx.connector.connect().await?;
+    let found = search(&client, &filter, LAST_RUNS_COUNT, LAST_RUNS_PAGES_COUNT).await.map_err(|it| it.to_string());
+    history::add_last_runs(&mut outcome.view, &named.group, found.as_ref().map_err(String::as_str));
+    Ok(outcome)
+}
+
 /// Runs the subcommand.
 ///
 /// # Errors
@@ -290,7 +306,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             };
             resource::list(&SCHEDULE, Fields::of(&request), &COLUMNS, &WIDE, reading, ctx).await
         }
-        Verb::Describe(args) => Ok(resource::describe(&SCHEDULE, args.named.key(), args.reading, ctx).await?.outcome),
+        Verb::Describe(args) => show(args, ctx).await,
         Verb::Update(args) => {
             // The API replaces the whole definition.
             let old = describe(&SCHEDULE, &args.named.key(), &ctx.connector.connect().await?).await?;

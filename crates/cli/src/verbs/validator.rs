@@ -34,6 +34,9 @@ commands! {
         /// What happens to an invalid event; a new validator rejects it
         #[arg(long, ignore_case = true, value_parser = one_of(MODES))]
         mode: i32 => mode,
+        /// Also check the schema's `format` keywords, such as date-time, email and uuid
+        #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+        enforce_formats: bool => enforce_formats,
     },
     create: CreateValidatorRequest {
         /// Name or ARN of the bus

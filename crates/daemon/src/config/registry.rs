@@ -336,6 +336,10 @@ pub const KEYS: &[ConfigKey] = &[
         "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
          addresses are allowed. A range can be restricted, as in `10.1.0.0/16 account=111122223333 port=443`.",
     ),
+    ConfigKey::new("delivery.allow_http", Texts, Value("")).about(
+        "Private address ranges in which API destinations and OAuth servers may have `http://` URLs, in the form of \
+         `delivery.allow_private`. Events and credentials then cross the network unencrypted. Set it on every node.",
+    ),
     ConfigKey::new("delivery.lend_aws_credentials", Texts, Value("")).about(
         "The accounts, by their 12 digits, whose connections may sign requests with this node's own AWS \
          credentials. With `111122223333 role=ARN`, the node assumes that role in AWS for the account. Without a role, \

@@ -197,6 +197,8 @@ pub struct DeliveryConfig {
     pub max_unconfirmed: usize,
     /// Private address ranges in which targets are allowed.
     pub allow_private: Vec<String>,
+    /// Those in which webhooks may be called without TLS.
+    pub allow_http: Vec<String>,
     /// The accounts whose connections may use this node's AWS credentials.
     pub lend_aws_credentials: Borrowers,
     /// Additional CA certificates for verifying targets.
@@ -400,10 +402,13 @@ impl SettingsReader {
 
     fn delivery(&mut self) -> DeliveryConfig {
         let max_unconfirmed = self.size("delivery.max_unconfirmed_deliveries");
-        let (allow_private, source) = self.texts("delivery.allow_private");
-        if let Err(error) = Egress::new(allow_private.clone()) {
-            self.values.problem(source, format!("`delivery.allow_private`: {error}"));
-        }
+        let [allow_private, allow_http] = ["delivery.allow_private", "delivery.allow_http"].map(|key| {
+            let (ranges, source) = self.texts(key);
+            if let Err(error) = Egress::new(ranges.clone()) {
+                self.values.problem(source, format!("`{key}`: {error}"));
+            }
+            ranges
+        });
         let (roots, log_folder) = (self.maybe_path("delivery.roots"), self.maybe_path("delivery.log_folder"));
         let (accounts, source) = self.texts("delivery.lend_aws_credentials");
         let lend_aws_credentials = lending::parse(&accounts).unwrap_or_else(|error| {
@@ -416,6 +421,7 @@ impl SettingsReader {
         DeliveryConfig {
             max_unconfirmed,
             allow_private,
+            allow_http,
             lend_aws_credentials,
             roots,
             token_issuer,

@@ -55,7 +55,8 @@ pub fn get(address: SocketAddr, token_file: Option<&Path>, path: &str) -> io::Re
 }
 
 /// Replaces a wildcard address with loopback.
-fn reachable(address: SocketAddr) -> SocketAddr {
+#[must_use]
+pub fn reachable(address: SocketAddr) -> SocketAddr {
     let ip = match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => Ipv4Addr::LOCALHOST.into(),
         IpAddr::V6(ip) if ip.is_unspecified() => Ipv6Addr::LOCALHOST.into(),

@@ -116,6 +116,7 @@ pub fn load(
     let roots = outbound_tls(settings, &env.clock)?;
     let rules = Egress::new(settings.delivery.allow_private.clone())?;
     let outbound = Outbound::new(roots, rules, Arc::clone(&env.clock), Arc::clone(&spawn))
+        .with_http_rules(Egress::new(settings.delivery.allow_http.clone())?)
         .with_proxy(outbound_proxy::load(settings)?);
     let (clock, entropy) = (Arc::clone(&env.clock), Arc::clone(&env.entropy));
     let lent = crate::services::lent_credentials::load(settings, &clock, &outbound)?;
@@ -139,7 +140,7 @@ pub fn load(
         listener_certificates,
         outbound,
         adapter_ports,
-        recorder: settings.dev_access.as_ref().filter(|dev| dev.emulator).map(|_| Arc::default()),
+        recorder: settings.dev_access.as_ref().filter(|dev| dev.emulator.is_some()).map(|_| Arc::default()),
         sink,
         files,
         must_reopen_logs: Arc::default(),

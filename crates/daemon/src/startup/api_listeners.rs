@@ -217,6 +217,7 @@ fn api_services(
         key_status: Arc::clone(&services.key_status),
         expiring_certs: Arc::clone(bootstrap.renewal.expiring()),
         recorder: bootstrap.recorder.clone(),
+        plain_http: bascule_targets::plain_http::PlainHttp(bootstrap.outbound.http_rules()),
         lend_aws_credentials: settings.delivery.lend_aws_credentials.keys().copied().collect(),
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! In: the flags of `basculed dev`.
 //! Out: a running node, and the files that clients need to reach it.
-//! Never: an API or admin listener outside loopback.
+//! Never: a listener outside loopback, except for the emulator's AWS endpoint.
 
 mod aws_env;
 
@@ -13,7 +13,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bascule_aws::DevAccess;
+use bascule_aws::{DevAccess, EmulatorRegion};
 use bascule_ingress::logins::ConsoleLinks;
 use bascule_ingress::signed::Login;
 use bascule_model::ambient::{Clock, Entropy};
@@ -28,6 +28,7 @@ use crate::disk::file_copies;
 use crate::maintenance::init::{self, InitializedNode};
 use crate::process::error::{Error, file};
 use crate::process::fault_injection::InjectedFault;
+use crate::process::health;
 use crate::process::system::System;
 use crate::services::cluster_init::ADMINISTRATOR;
 use crate::startup::run::{self, RunOptions};
@@ -39,6 +40,12 @@ const PKI: &str = "pki";
 const CONTEXT: &str = "context.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
+const DEFAULT_REGION: &str = "us-east-1";
+const LOOPBACK: &str = "127.0.0.0/8,::1/128";
+/// Also the networks of containers. The metadata services of clouds lie outside these.
+const LOCAL_NETWORKS: &str = "127.0.0.0/8,::1/128,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fd80::/9";
+const UNPROTECTED: &str =
+    "This emulator is UNPROTECTED: whoever reaches its AWS endpoint is its administrator. Use it only for tests.";
 const DEFAULT_GRPC_PORT: u16 = 6470;
 const DEFAULT_AWS_PORT: u16 = 6471;
 const DEFAULT_CONSOLE_PORT: u16 = 6475;
@@ -56,7 +63,7 @@ pub struct DevOptions {
     pub admin: Option<SocketAddr>,
     /// The address of the AWS endpoint.
     pub aws: Option<SocketAddr>,
-    /// Whether to accept made-up AWS credentials and the reset call.
+    /// Whether to be the unprotected emulator.
     pub emulator: bool,
     /// Setting overrides, as `section.key=value`.
     pub set: Vec<String>,
@@ -82,7 +89,7 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     let console = listen.console.unwrap_or_else(|| default_address(listen, DEFAULT_CONSOLE_PORT));
     sources.defaults.extend([("listen.aws", aws.to_string()), ("listen.console", console.to_string())]);
     let mut settings = config::read(&sources)?;
-    for address in [listen.grpc, listen.admin, aws, console] {
+    for address in [listen.grpc, listen.admin, console].into_iter().chain((!options.emulator).then_some(aws)) {
         if !address.ip().is_loopback() {
             return Err(Error::NotLoopback { address });
         }
@@ -91,9 +98,12 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     let folder = open(&settings)?;
     let secret = aws_env::secret(&home.path)?;
     settings.dev_folder = Some(home.path.clone());
-    settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: options.emulator });
-    let (path, scope) = (home.path.clone(), folder.identity()?.scope);
-    let bound: run::OnBound = Box::new(move |addresses, links| print_next_steps(&path, &scope, addresses, links));
+    let (path, scope, is_emulator) = (home.path.clone(), folder.identity()?.scope, options.emulator);
+    let file = (scope.region() == DEFAULT_REGION).then(|| path.join("region"));
+    let emulator = is_emulator.then(|| EmulatorRegion { first: scope.region().to_owned(), file });
+    settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator });
+    let bound: run::OnBound =
+        Box::new(move |addresses, links| print_next_steps(&path, (&scope, is_emulator), addresses, links));
     run::run(RunOptions {
         settings,
         sources,
@@ -160,10 +170,12 @@ fn last_addresses(home: &Path) -> Option<[SocketAddr; 2]> {
 
 fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) -> ConfigSources {
     let text = |path: PathBuf| path.display().to_string();
+    let ranges = if options.emulator { LOCAL_NETWORKS } else { LOOPBACK };
     let defaults = [
-        ("node.region", "us-east-1"),
+        ("node.region", DEFAULT_REGION),
         ("node.account", "000000000000"),
-        ("delivery.allow_private", "127.0.0.0/8,::1/128"),
+        ("delivery.allow_private", ranges),
+        ("delivery.allow_http", ranges),
         // A developer's disk is often nearly full, and little is written here.
         ("storage.warn_free", "15%,1GiB"),
         ("storage.refuse_free", "10%,512MiB"),
@@ -197,14 +209,17 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
 /// Writes the context file and prints the next steps.
 fn print_next_steps(
     home: &Path,
-    scope: &Scope,
+    (scope, is_emulator): (&Scope, bool),
     addresses: &run::BoundAddresses,
     links: Option<&ConsoleLinks>,
 ) -> Result<(), Error> {
     let path = home.join(ADDRESSES);
     fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
-    let write_env =
-        |aws| aws_env::write(home, &format!("https://{aws}"), scope.region(), &home.join(PKI).join(AUTHORITY));
+    let write_env = |aws| {
+        let (aws, authority) = (health::reachable(aws), home.join(PKI).join(AUTHORITY));
+        let steps = aws_env::write(home, &format!("https://{aws}"), scope.region(), &authority);
+        steps.map(|it| if is_emulator { format!("{UNPROTECTED}\nIt also serves http://{aws}.\n\n{it}") } else { it })
+    };
     let aws_steps = addresses.aws.map(write_env).transpose()?.unwrap_or_default();
     let context = home.join(CONTEXT);
     let endpoint = forms::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());

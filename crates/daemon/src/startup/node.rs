@@ -70,7 +70,7 @@ impl RunningNode {
         runtimes: &Runtimes,
         waiting: &dyn Fn(&str),
     ) -> Result<Self, Error> {
-        let (meter, storage, views) = (&metrics.meter(), (bootstrap, databases), ViewStore::start(runtimes.tasks()));
+        let (meter, storage, views) = (&metrics.meter(), (bootstrap, databases), start_views(settings, runtimes));
         // They start first, because the groups apply their logs again as they start.
         let observers = Observers::start(settings, folder, bootstrap, &views, env, metrics, runtimes)?;
         let observed = (views, Arc::clone(&observers.steps));
@@ -343,4 +343,10 @@ fn delivery_service(
         meter: meter.clone(),
     };
     Service::new(settings, ports)
+}
+
+fn start_views(settings: &Settings, runtimes: &Runtimes) -> Arc<ViewStore> {
+    let views = ViewStore::start(runtimes.tasks());
+    settings.dev_access.iter().flat_map(|dev| &dev.emulator).for_each(|region| region.start(&views));
+    views
 }

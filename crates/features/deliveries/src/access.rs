@@ -4,20 +4,19 @@ use bascule_api::admin::v1::{
     CheckTargetHealthRequest, ResendEventRequest, ResumeTargetRequest, TestTargetRequest, UnblockKeyRequest,
 };
 use bascule_permissions::operation::{Operation, OperationRequest};
+use bascule_permissions::schedules::bus_or_group;
 use bascule_permissions::target_use::TargetUse;
 use bascule_permissions::updates::Update;
 use bascule_permissions::{
     Access, Accesses, ConditionKeyValue, NamedResource, RequestScope, RequiresPermissions, requires_permission,
 };
-use bascule_statemachine::codec::control::schedule_runs::GROUP_PREFIX;
-use bascule_statemachine::level::resources::SCHEDULE_GROUP;
 
 use crate::Handlers;
 
 requires_permission! {
     |request, scope, access|
-    PurgeDeadLetters: dead_letter_owner(scope, &request.event_bus_name);
-    RedriveDeadLetters: dead_letter_owner(scope, &request.event_bus_name) => {
+    PurgeDeadLetters: bus_or_group(scope, &request.event_bus_name);
+    RedriveDeadLetters: bus_or_group(scope, &request.event_bus_name) => {
         let on_bus = |operation| Access::of(operation, request.resource(scope));
         // Skipping the validation has the effect of turning the bus's validators off.
         let more = [Operation::UpdateValidator, Operation::UpdateEventBus]
@@ -25,7 +24,7 @@ requires_permission! {
             .filter(|_| request.skip_validation);
         Accesses::one(on_bus(Self::OPERATION)).and(more.map(on_bus))
     };
-    ListDeadLetters: dead_letter_owner(scope, &request.event_bus_name)
+    ListDeadLetters: bus_or_group(scope, &request.event_bus_name)
         => Accesses::one(access.with("bascule:OmitEvent", ConditionKeyValue::Bool(request.omit_event)));
     // The handler adds [`Access::to_redrive`] for each target that it finds.
     RedriveDeadLetterQueue: scope.queue(&request.queue_name) => {
@@ -35,14 +34,6 @@ requires_permission! {
     };
     ListRecordedDeliveries: scope.bus(&request.event_bus_name);
     DescribeDelivery | PauseTarget | ListBlockedKeys: scope.rule(&request.event_bus_name, &request.rule);
-}
-
-/// Returns the bus or the group of schedules whose dead letters a request names.
-fn dead_letter_owner(request_scope: &RequestScope, name: &str) -> NamedResource {
-    match name.strip_prefix(GROUP_PREFIX) {
-        Some(group) => request_scope.generic(&SCHEDULE_GROUP, group),
-        None => request_scope.bus(name),
-    }
 }
 
 macro_rules! uses_target {

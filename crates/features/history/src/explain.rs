@@ -10,6 +10,7 @@ mod hints;
 mod live;
 mod missed;
 mod reasons;
+mod runs;
 #[cfg(test)]
 mod tests;
 mod texts;
@@ -82,6 +83,11 @@ impl Explainer {
             if !again.0.is_empty() {
                 (records, coverage) = again;
             }
+        }
+        // All groups of an account share one bus.
+        if let Some(runs) = &query.runs {
+            let lanes = runs.lanes.iter().copied().collect();
+            records.retain(|record| record.is_run_of(&lanes, ""));
         }
         let content = match records.first() {
             Some(record) => self.text(&query.view, record).await,
@@ -193,6 +199,8 @@ impl Explainer {
             outcomes: outcomes.map(|(it, _)| *it).collect(),
             source: filter.source,
             detail_type: filter.detail_type,
+            pattern: filter.pattern,
+            runs: filter.runs,
             invalid_only: filter.invalid_only,
             with_frames: true,
         };
@@ -204,7 +212,10 @@ impl Explainer {
             let text = if is_key_usable { self.text(&view, record).await } else { Err(NoPayload::NotKept) };
             is_key_usable &= !matches!(text, Err(NoPayload::KeyUnavailable(_)));
             texts::read_arrival(&mut reader, record).await;
-            events.push(to_api::recent_event(record, text.ok().as_deref().and_then(EventAttributes::of)));
+            let mut event = to_api::recent_event(record, text.ok().as_deref().and_then(EventAttributes::of));
+            // The rules of schedules are hidden.
+            event.rule_names.retain(|_| filter.runs.is_none());
+            events.push(event);
         }
         Some(SearchPage { events, coverage: to_api::coverage(&coverage), cursor })
     }

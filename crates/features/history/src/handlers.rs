@@ -5,28 +5,30 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
 
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::millis;
 use bascule_api::v1::{
     EventOutcome, ExplainEventRequest, ExplainEventResponse, SearchEventsRequest, SearchEventsResponse,
 };
-use bascule_deliveries::handlers::status;
 use bascule_handlers::page::{self, Page};
 use bascule_handlers::request_fields::{self, NameOrArn};
 use bascule_ingress::limits::PAGE_LIMIT_ITEMS;
-use bascule_ingress::ports::history::{ExplainQuery, SearchFilter, SearchQuery};
+use bascule_ingress::ports::history::{ExplainQuery, Runs, SearchFilter, SearchQuery};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id::EventId;
-use bascule_model::limits::{DETAIL_TYPE_LIMIT_CHARS, PUT_EVENTS_LIMIT_BYTES};
+use bascule_model::limits::{DETAIL_TYPE_LIMIT_CHARS, NAME_LIMIT_CHARS, PUT_EVENTS_LIMIT_BYTES};
 use bascule_model::name::RuleName;
 use bascule_model::time::Millis;
 use bascule_permissions::operation::Operation;
+use bascule_statemachine::codec::control::schedule_runs::GROUP_PREFIX;
 use bascule_statemachine::level::Feature;
-use bascule_view::{Bus, View};
+use bascule_statemachine::level::resources::{SCHEDULE, SCHEDULE_GROUP};
+use bascule_view::{Bus, View, schedule_bus_uid};
 
 use crate::Handlers;
 
@@ -37,28 +39,55 @@ const SEARCH_TOKEN_LIMIT_CHARS: usize = 16_384;
 
 struct ExplainInput {
     id: EventId,
-    bus: NameOrArn,
+    place: Place,
     rule: Option<String>,
 }
 
 struct SearchInput {
-    bus: NameOrArn,
+    place: Place,
+    schedule: String,
     filter: SearchFilter,
     page: Page,
+}
+
+/// Whose history a request names.
+enum Place {
+    Bus(NameOrArn),
+    /// Taken from the text that was authorized, and never from the name in a bus's ARN.
+    Group(String),
+}
+
+impl Place {
+    fn of(text: &str) -> Result<Self, Refusal> {
+        let bus = request_fields::bus("EventBusName", text)?;
+        Ok(text.strip_prefix(GROUP_PREFIX).map_or(Self::Bus(bus), |group| Self::Group(group.to_owned())))
+    }
+}
+
+/// The history of a [`Place`].
+struct Found {
+    view: Arc<View>,
+    bus: Arc<Bus>,
+    /// The ARN of the bus or the group.
+    arn: String,
+    runs: Option<Runs>,
 }
 
 fn check_explain(_: &Authorized, request: ExplainEventRequest) -> Result<ExplainInput, Refusal> {
     let invalid = || errors::field("EventId", "it must be a UUID, as returned by PutEvents", &request.event_id);
     let id = EventId::parse(&request.event_id).ok_or_else(invalid)?;
-    let bus = request_fields::bus("EventBusName", &request.event_bus_name)?;
+    let place = Place::of(&request.event_bus_name)?;
     if !request.rule.is_empty() {
+        if matches!(place, Place::Group(_)) {
+            return Err(errors::field("Rule", "a group of schedules has no rules", &request.rule));
+        }
         RuleName::parse(&request.rule).map_err(errors::fault)?;
     }
-    Ok(ExplainInput { id, bus, rule: Some(request.rule).filter(|rule| !rule.is_empty()) })
+    Ok(ExplainInput { id, place, rule: Some(request.rule).filter(|rule| !rule.is_empty()) })
 }
 
 fn check_search(permit: &Authorized, request: SearchEventsRequest) -> Result<SearchInput, Refusal> {
-    let bus = request_fields::bus("EventBusName", &request.event_bus_name)?;
+    let place = Place::of(&request.event_bus_name)?;
     let text = |field: &str, text: &str, limit: usize| match text.chars().count() {
         0 => Ok(None),
         count if count <= limit => Ok(Some(text.to_owned())),
@@ -86,59 +115,94 @@ fn check_search(permit: &Authorized, request: SearchEventsRequest) -> Result<Sea
     // Only the size of a put limits a source.
     let source = text("Source", &request.source, PUT_EVENTS_LIMIT_BYTES)?;
     let detail_type = text("DetailType", &request.detail_type, DETAIL_TYPE_LIMIT_CHARS)?;
+    request_fields::optional_pattern(&request.event_pattern)?;
+    let (pattern, schedule) =
+        (request.event_pattern, text("Schedule", &request.schedule, NAME_LIMIT_CHARS)?.unwrap_or_default());
+    if !schedule.is_empty() && matches!(place, Place::Bus(_)) {
+        return Err(errors::field("Schedule", "it needs `schedule-group/NAME` in place of a bus", &schedule));
+    }
     // A token is a position, and is not bound to the times: "an hour ago" is another time in each call.
     let invalid_only = request.invalid_only;
-    let rest = format!("{outcomes:?} {invalid_only}");
+    let rest = format!("{outcomes:?} {invalid_only}{}", [&*schedule, &*pattern].join(" ").trim_end());
     let filters: [&str; 4] = [&request.event_bus_name, &request.source, &request.detail_type, &rest];
     let limits = (PAGE_LIMIT_ITEMS, SEARCH_TOKEN_LIMIT_CHARS);
     let page = Page::check_within(permit, request.page_size, request.page_token, &filters, limits)?;
-    Ok(SearchInput { bus, filter: SearchFilter { source, detail_type, outcomes, invalid_only, from, to }, page })
+    let filter = SearchFilter { source, detail_type, pattern, runs: None, outcomes, invalid_only, from, to };
+    Ok(SearchInput { place, schedule, filter, page })
 }
 
 impl Handlers {
     async fn explain_event(&self, validated: Validated<ExplainInput>) -> Result<ExplainEventResponse, Refusal> {
-        let (permit, ExplainInput { id, bus, rule }) = validated.into_parts();
-        let (view, bus) = self.bus_with_history(&permit, &bus).await?;
+        let (permit, ExplainInput { id, place, rule }) = validated.into_parts();
+        let Found { view, bus, arn, runs } = self.history_of(&permit, &place).await?;
         let scope = Services::cluster(&view)?.scope.of_account(permit.account());
-        let arn = |bus: &Bus| Arn::bus(&scope, &bus.name).to_string();
         // The first check keeps a denial out of the audit record. The second records that the event was shown.
-        let shows_content = permit.may_read_events(Operation::GetEvent, &arn(&bus))
-            && permit.authorize_reading_events(Operation::GetEvent, &arn(&bus)).is_ok();
+        let shows_content = permit.may_read_events(Operation::GetEvent, &arn)
+            && permit.authorize_reading_events(Operation::GetEvent, &arn).is_ok();
         let other_buses = view
             .buses(permit.account())
-            .filter(|other| other.uid != bus.uid && !other.is_audit_bus && !other.rules.is_empty())
+            .filter(|other| runs.is_none() && other.uid != bus.uid && !other.is_audit_bus && !other.rules.is_empty())
             .take(OTHER_BUSES_LIMIT_COUNT)
-            .filter(|other| permit.may_read_events(Operation::ExplainEvent, &arn(other)))
+            .filter(|other| permit.may_read_events(Operation::ExplainEvent, &Arn::bus(&scope, &other.name).to_string()))
             .cloned()
             .collect();
-        let texts = status::text_permit(&permit, &view, bus.uid);
-        self.services.history.explain(ExplainQuery { view, bus, id, rule, shows_content, texts, other_buses }).await
+        let texts = permit.text_permit(Operation::GetEvent, &arn);
+        let query = ExplainQuery { view, bus, runs, id, rule, shows_content, texts, other_buses };
+        self.services.history.explain(query).await
     }
 
     async fn search_events(&self, validated: Validated<SearchInput>) -> Result<SearchEventsResponse, Refusal> {
-        let (permit, SearchInput { bus, filter, page }) = validated.into_parts();
-        let (view, bus) = self.bus_with_history(&permit, &bus).await?;
+        let (permit, SearchInput { place, schedule, mut filter, page }) = validated.into_parts();
+        let Found { view, bus, arn, runs } = self.history_of(&permit, &place).await?;
+        let pattern_applied = !filter.pattern.is_empty();
+        if pattern_applied {
+            Services::require_feature(&view, Feature::PatternSearch)?;
+        }
+        filter.runs = runs;
+        if let Some(runs) = filter.runs.as_mut().filter(|_| !schedule.is_empty()) {
+            let scope = Services::cluster(&view)?.scope.of_account(permit.account());
+            runs.schedule_arn = SCHEDULE.arn_of(&scope, &format!("{}/{schedule}", runs.group));
+        }
         let keys = &self.services.handles;
         let cursor = STANDARD_NO_PAD.decode(page.after(keys)?).map_err(|_| page::refused())?;
         let cursor = Some(cursor).filter(|cursor| !cursor.is_empty());
-        let texts = status::text_permit(&permit, &view, bus.uid);
+        let texts = permit.text_permit(Operation::GetEvent, &arn);
         let query = SearchQuery { view, bus, filter, texts, limit: page.size(), cursor };
         let found = self.services.history.search(query).await.ok_or_else(page::refused)?;
         let token = found.cursor.map(|cursor| page.token(keys, &STANDARD_NO_PAD.encode(cursor)));
         Ok(SearchEventsResponse {
             events: found.events,
             coverage: Some(found.coverage),
+            pattern_applied,
             next_page_token: token.unwrap_or_default(),
         })
     }
 
-    async fn bus_with_history(&self, permit: &Authorized, bus: &NameOrArn) -> Result<(Arc<View>, Arc<Bus>), Refusal> {
-        let view = self.services.view(false).await?;
+    async fn history_of(&self, permit: &Authorized, place: &Place) -> Result<Found, Refusal> {
+        let (view, account) = (self.services.view(false).await?, permit.account());
         Services::require_feature(&view, Feature::History)?;
-        let name = bus.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
-        let bus = view.bus(permit.account(), name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
-        let bus = Arc::clone(bus);
-        Ok((view, bus))
+        let scope = Services::cluster(&view)?.scope.of_account(account);
+        let (bus, arn, runs) = match place {
+            Place::Bus(bus) => {
+                let name = bus.local_name(&scope, account, Noun::Bus)?;
+                let bus = view.bus(account, name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
+                (bus, Arn::bus(&scope, &bus.name).to_string(), None)
+            }
+            Place::Group(group) => {
+                let bus = view.bus_by_uid(schedule_bus_uid(account));
+                let lanes = bus.iter().flat_map(|bus| bus.rules.values()).flat_map(|rule| rule.targets.values());
+                let lanes = lanes.filter(|lane| view.schedule_group_of(lane) == Some(group.as_str()));
+                let lanes: Vec<u64> = lanes.map(|lane| lane.uid.0).collect();
+                let bus = bus.filter(|_| !lanes.is_empty()).ok_or_else(|| {
+                    let message =
+                        format!("schedule group `{group:.64}` does not exist, or has had no schedule for 15 days");
+                    Refusal::new(Reason::ResourceNotFound, message)
+                })?;
+                let runs = Runs { group: group.clone(), lanes, schedule_arn: String::new() };
+                (bus, SCHEDULE_GROUP.arn_of(&scope, group), Some(runs))
+            }
+        };
+        Ok(Found { bus: Arc::clone(bus), arn, runs, view })
     }
 }
 

@@ -1,6 +1,7 @@
 //! The history of one node: its recorder and store, and its answers to the questions of all nodes.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -17,6 +18,7 @@ use bascule_keyring::at_rest::AtRestCipher;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, NodeId, Uid};
+use bascule_pattern::{Event, Pattern};
 use bascule_ports::node_queries::ANSWER_LIMIT_BYTES;
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_slots::FairSlots;
@@ -43,6 +45,8 @@ pub(crate) const PAGE_LIMIT_EVENTS: usize = 1_000;
 /// The most events that one search compares with its filter, and the most that it reads to find them.
 const SCAN_LIMIT_EVENTS: usize = 4_000;
 const SCAN_LIMIT_BYTES: u64 = 16 << 20;
+/// After this time, a search with a pattern ends its page.
+const MATCHING_LIMIT_MS: u64 = 1_000;
 /// The size of the records in one answer, which leaves room for its notes.
 const RECORDS_LIMIT_BYTES: usize = ANSWER_LIMIT_BYTES - (64 << 10);
 
@@ -123,6 +127,21 @@ pub(crate) struct Search {
     pub(crate) limit: u32,
     #[prost(bool, tag = "9")]
     pub(crate) invalid_only: bool,
+    /// Since feature level 3.
+    #[prost(string, tag = "10")]
+    pub(crate) pattern: String,
+    /// Unless empty, only the runs for these lanes.
+    #[prost(uint64, repeated, tag = "11")]
+    pub(crate) lanes: Vec<u64>,
+    /// Unless empty, only the runs of this schedule.
+    #[prost(string, tag = "12")]
+    pub(crate) schedule_arn: String,
+}
+
+impl Search {
+    const fn compares_content(&self) -> bool {
+        self.source.is_some() || self.detail_type.is_some() || !self.pattern.is_empty()
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -351,8 +370,7 @@ impl NodeHistory {
             Asked::Search(search) => {
                 let before = Position::parse(&search.before).unwrap_or_default();
                 period = (oldest_ms.max(search.from_ms), before.time_ms());
-                let is_filtered =
-                    search.source.is_some() || search.detail_type.is_some() || !search.outcomes.is_empty();
+                let is_filtered = search.compares_content() || !search.outcomes.is_empty() || !search.lanes.is_empty();
                 let page_events = (search.limit as usize).clamp(1, PAGE_LIMIT_EVENTS);
                 lookup.scan(&Scan {
                     bus: search.bus,
@@ -378,7 +396,7 @@ impl NodeHistory {
 
     /// Keeps the first `limit` records that match. Returns the position of the last if others were not examined.
     async fn filter(
-        &self,
+        self: &Arc<Self>,
         search: &Search,
         records: &mut Vec<EventRecord>,
         limit: usize,
@@ -387,7 +405,12 @@ impl NodeHistory {
         let view = self.ports.views.current();
         let (followed, mut unreadable, mut floor) = (self.followed_groups(), 0, None);
         let (mut decrypted_bytes, mut last_decrypted) = (0, None);
+        let (lanes, began) = (search.lanes.iter().copied().collect::<BTreeSet<_>>(), self.ports.clock.boot());
+        let pattern = (!search.pattern.is_empty()).then(|| Pattern::parse(&search.pattern).ok().map(Arc::new));
         for mut record in std::mem::take(records) {
+            if !lanes.is_empty() && !record.is_run_of(&lanes, &search.schedule_arn) {
+                continue;
+            }
             if !search.outcomes.is_empty() && !search.outcomes.contains(&i32::from(record.outcome())) {
                 continue;
             }
@@ -395,25 +418,19 @@ impl NodeHistory {
                 floor = records.last().map(EventRecord::position);
                 break;
             }
-            if search.source.is_some() || search.detail_type.is_some() {
-                if decrypted_bytes >= SCAN_LIMIT_BYTES {
+            if search.compares_content() {
+                let is_late = pattern.is_some() && self.ports.clock.boot().since(began) > MATCHING_LIMIT_MS;
+                if decrypted_bytes >= SCAN_LIMIT_BYTES || (is_late && last_decrypted.is_some()) {
                     floor = last_decrypted;
                     break;
                 }
                 decrypted_bytes += counted_bytes(&record.frame) as u64;
                 last_decrypted = Some(record.position());
                 tokio::task::coop::consume_budget().await;
-                let payload = self.payload(&view, &record).await.ok();
-                let heading = payload.as_ref().and_then(|it| serde_json::from_slice::<Heading<'_>>(&it.body).ok());
-                let Some(heading) = heading else {
-                    // The leader of its group may have the frame, and says so if it has not.
-                    unreadable += usize::from(!followed.contains(&GroupId(record.group)));
-                    continue;
-                };
-                let differs = |wanted: Option<&str>, found: &str| wanted.is_some_and(|wanted| wanted != found);
-                if differs(search.source.as_deref(), &heading.source)
-                    || differs(search.detail_type.as_deref(), &heading.detail_type)
-                {
+                let is_match = self.matches(search, pattern.as_ref(), self.payload(&view, &record).await.ok()).await;
+                // The leader of its group may have the frame, and says so if it has not.
+                unreadable += usize::from(is_match.is_none() && !followed.contains(&GroupId(record.group)));
+                if is_match != Some(true) {
                     continue;
                 }
             }
@@ -424,12 +441,34 @@ impl NodeHistory {
         }
         if unreadable > 0 {
             notes.push(format!(
-                "node {} could not compare the source and detail type of {unreadable} of its events, because their \
-                 content was not kept or their key cannot be used",
+                "node {} could not compare the content of {unreadable} of its events, because it was not kept, is too \
+                 complex for the pattern, or their key cannot be used",
                 self.ports.node.0
             ));
         }
         floor
+    }
+
+    /// Returns `None` if the content cannot be compared. So it does if there is a `pattern` that could not be read.
+    async fn matches(
+        self: &Arc<Self>,
+        search: &Search,
+        pattern: Option<&Option<Arc<Pattern>>>,
+        payload: Option<Payload>,
+    ) -> Option<bool> {
+        let body = payload?.body;
+        if search.source.is_some() || search.detail_type.is_some() {
+            let heading = serde_json::from_slice::<Heading<'_>>(&body).ok()?;
+            let differs = |wanted: Option<&str>, found: &str| wanted.is_some_and(|wanted| wanted != found);
+            if differs(search.source.as_deref(), &heading.source)
+                || differs(search.detail_type.as_deref(), &heading.detail_type)
+            {
+                return Some(false);
+            }
+        }
+        let Some(pattern) = pattern.cloned() else { return Some(true) };
+        // Wildcards and arrays can take long.
+        self.blocking(move |_| pattern?.matches(&Event::parse(std::str::from_utf8(&body).ok()?).ok()?).ok()).await?
     }
 }
 

@@ -175,9 +175,17 @@ impl History {
             with_frames: filter.with_frames,
             limit: limit as u32,
             invalid_only: filter.invalid_only,
+            pattern: filter.pattern.clone(),
+            lanes: filter.runs.iter().flat_map(|runs| runs.lanes.clone()).collect(),
+            schedule_arn: filter.runs.iter().map(|runs| runs.schedule_arn.as_str()).collect(),
         };
         let (mut records, floor, coverage) = self.gather(Asked::Search(search), limit).await;
         records.retain(|record| filter.outcomes.is_empty() || filter.outcomes.contains(&record.outcome()));
+        // Older nodes send the runs of all groups.
+        if let Some(runs) = &filter.runs {
+            let lanes = runs.lanes.iter().copied().collect();
+            records.retain(|record| record.is_run_of(&lanes, &runs.schedule_arn));
+        }
         Ok((records, floor.map(Position::to_bytes), coverage))
     }
 

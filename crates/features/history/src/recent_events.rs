@@ -34,6 +34,8 @@ impl RecentEvents for History {
                 to_ms,
                 source: None,
                 detail_type: None,
+                pattern: String::new(),
+                runs: None,
                 outcomes: Vec::new(),
                 invalid_only: false,
                 with_frames: true,

@@ -1,11 +1,13 @@
 //! What the history knows about one arrival of an event on a bus, and how far that knowledge reaches.
 
+use std::collections::BTreeSet;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::fmt;
 
 use bytes::Bytes;
 use prost::{Enumeration, Message};
 
+use bascule_ingress::ports::history::Runs;
 use bascule_model::uid::{NodeId, Uid};
 use bascule_routing::validation::REJECTED;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, Attribute, FinalStatus, Origin, Stamp};
@@ -330,6 +332,16 @@ pub struct Coverage {
     pub notes: Vec<String>,
 }
 
+impl EventRecord {
+    /// Whether it is a run for one of these lanes, and of the schedule with this ARN unless that is empty.
+    pub(crate) fn is_run_of(&self, lanes: &BTreeSet<u64>, schedule_arn: &str) -> bool {
+        let mut rules =
+            self.stamp.iter().flat_map(|it| it.rules.iter().chain(it.direct.iter().map(|direct| &direct.rule)));
+        rules.any(|rule| lanes.contains(rule))
+            && (schedule_arn.is_empty() || self.origin.as_ref().is_some_and(|origin| origin.name == schedule_arn))
+    }
+}
+
 /// Which events a search returns.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Filter {
@@ -343,6 +355,10 @@ pub struct Filter {
     pub source: Option<String>,
     /// The exact detail type, likewise.
     pub detail_type: Option<String>,
+    /// An event pattern, likewise; or empty.
+    pub pattern: String,
+    /// Only these runs of schedules.
+    pub runs: Option<Runs>,
     /// Any of these outcomes; empty for all.
     pub outcomes: Vec<Outcome>,
     /// Only events that a validator found invalid.

@@ -48,11 +48,6 @@ pub const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
 /// The lowest message size limit that a queue can have.
 pub const MESSAGE_LIMIT_MIN_BYTES: u32 = 1_024;
 
-/// Attributes of one queue message.
-pub const MESSAGE_ATTRIBUTES_LIMIT_COUNT: usize = 10;
-
-/// Length of the name or type of a message attribute.
-pub const MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES: usize = 256;
 const _: () = assert!(RECEIVE_LIMIT_MESSAGES <= SUBSCRIBE_LIMIT_CREDITS);
 const _: () = assert!(SUBSCRIBE_PAUSE_FIRST_MS <= SUBSCRIBE_PAUSE_LIMIT_MS);
 

@@ -57,6 +57,8 @@ fn resource_policy_may_name_only_its_own_resource_and_actions() {
         (&queue, json!("*"), json!(QUEUE), Some("Statement.Action")),
         (&queue, put(), json!(QUEUE), Some("Statement.Action")),
         (&queue, json!("sqs:*"), json!("*"), None),
+        (&queue, json!("sqs:*"), json!([format!("{QUEUE}x"), QUEUE]), None),
+        (&queue, json!("sqs:*"), json!([QUEUE, BUS]), Some("Statement.Resource[1]")),
         (&queue, json!("sqs:*"), json!(format!("{QUEUE}x*")), Some("Statement.Resource")),
     ] {
         let text = document(&statement(action, resource));

@@ -54,6 +54,10 @@ impl Connection {
         })
     }
 
+    pub(crate) const fn has_tls(&self) -> bool {
+        !self.tls.version.is_empty()
+    }
+
     pub(crate) const fn listener(&self) -> &'static str {
         self.listener
     }

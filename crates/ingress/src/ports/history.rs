@@ -17,6 +17,8 @@ pub struct ExplainQuery {
     pub view: Arc<View>,
     /// The bus.
     pub bus: Arc<Bus>,
+    /// Set if the bus is the hidden one of schedules.
+    pub runs: Option<Runs>,
     /// The event.
     pub id: EventId,
     /// The only rule to report on.
@@ -27,6 +29,17 @@ pub struct ExplainQuery {
     pub texts: Option<TextPermit>,
     /// The account's other buses whose history the caller may read.
     pub other_buses: Vec<Arc<Bus>>,
+}
+
+/// Selects the runs of one group among those of its account.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Runs {
+    /// The group's name.
+    pub group: String,
+    /// The uids of its lanes.
+    pub lanes: Vec<u64>,
+    /// The ARN of the only schedule to list, or empty.
+    pub schedule_arn: String,
 }
 
 /// One page of a search.
@@ -51,6 +64,10 @@ pub struct SearchFilter {
     pub source: Option<String>,
     /// The exact detail type.
     pub detail_type: Option<String>,
+    /// A valid event pattern, or empty.
+    pub pattern: String,
+    /// Set if the bus is the hidden one of schedules.
+    pub runs: Option<Runs>,
     /// Any of these outcomes; empty for all.
     pub outcomes: Vec<EventOutcome>,
     /// Only events that a validator found invalid.

@@ -269,7 +269,8 @@ fn request_scope(view: &View, scope: &Scope) -> RequestScope {
     let management = organization.map(|all| all.management);
     let cluster = || view.cluster.as_ref().map(|cluster| cluster.scope.account());
     let management = management.or_else(cluster).unwrap_or(scope.account());
-    RequestScope::new(scope.clone(), management).of_cluster(view.cluster.as_ref().map(|cluster| cluster.id))
+    let scope = RequestScope::new(scope.clone(), management).of_emulator(view.is_emulator);
+    scope.of_cluster(view.cluster.as_ref().map(|cluster| cluster.id))
 }
 
 /// The principal of a simulation.

@@ -58,6 +58,12 @@ impl ClientInfo {
         self.from
     }
 
+    /// Whether the connection is encrypted.
+    #[must_use]
+    pub fn has_tls(&self) -> bool {
+        self.connection.has_tls()
+    }
+
     /// Whether the client presented a valid certificate.
     #[must_use]
     pub const fn has_certificate(&self) -> bool {

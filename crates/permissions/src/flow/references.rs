@@ -3,9 +3,9 @@
 use bascule_api::fields;
 use bascule_api::v1::CreateAlarmRequest;
 use bascule_authz::Requirement::{NoCallerDeny, NoDeny};
-use bascule_statemachine::control::validator::Mode;
 use bascule_statemachine::level::resources::{API_DESTINATION, LOG_DELIVERY_SOURCE, LOG_GROUP};
 use bascule_view::replay::Replay;
+use bascule_view::validators::spec::Mode;
 use bascule_view::{Validator, View, target_of};
 
 use crate::bus_log_deliveries::referred;

@@ -177,9 +177,9 @@ operations! {
     TailAuditRecords "cloudtrail:LookupEvents" reads [];
     TailEvents "bascule:TailEvents" reads [BUS];
     ListRecordedDeliveries "bascule:TailEvents" reads [BUS];
-    GetEvent "bascule:GetEvent" reads [BUS];
-    ExplainEvent "bascule:ReadEventHistory" reads [BUS];
-    SearchEvents "bascule:ReadEventHistory" reads [BUS];
+    GetEvent "bascule:GetEvent" reads [BUS, SCHEDULE_GROUP];
+    ExplainEvent "bascule:ReadEventHistory" reads [BUS, SCHEDULE_GROUP];
+    SearchEvents "bascule:ReadEventHistory" reads [BUS, SCHEDULE_GROUP];
     ListDeadLetters "bascule:ListDeadLetters" reads [BUS, SCHEDULE_GROUP];
     RedriveDeadLetters "bascule:RedriveDeadLetters" changes [BUS, SCHEDULE_GROUP];
     RedriveDeadLetterQueue "sqs:StartMessageMoveTask" changes [QUEUE];

@@ -4,6 +4,7 @@
 //! event travels beside it, for the settings that read an event's fields.
 
 use bytes::Bytes;
+use serde::Deserialize;
 
 use bascule_authz::permit::Permit;
 use bascule_model::arn::Scope;
@@ -16,7 +17,7 @@ use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_statemachine::codec::control::schedules::{SCHEDULE_KIND, ScheduleSpec};
-use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
 use bascule_statemachine::codec::shard::{Origin, OriginKind, Token};
 use bascule_view::{Schedule, View, group_selector, schedule_bus_uid};
 
@@ -98,7 +99,7 @@ impl EventPublisher {
         let mut payload = payload(spec, &scope, &arn, id, Millis(progress.next.due_ms))?;
         // A built-in queue may get its message with this append, and then no attempt fills in the number.
         if rule.targets.values().any(|lane| lane.target.local_arn().is_some_and(|arn| arn.service() == "sqs")) {
-            payload.body = with_attempt_number(payload.body, 1);
+            set_attempt_number(&mut payload, 1);
         }
         let content = Content::Written(payload);
         let mut batch = [self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?];
@@ -142,13 +143,56 @@ fn payload(spec: &ScheduleSpec, scope: &Scope, arn: &str, id: EventId, due: Mill
         input
     };
     let detail = if key.is_empty() { "{}".to_owned() } else { serde_json::json!({ "key": key }).to_string() };
-    Ok(Payload { body: body.into(), run_event: own(detail)?.into(), ..Payload::default() })
+    let attributes = spec.attributes.iter().map(|it| match std::str::from_utf8(&it.value) {
+        Ok(text) if it.data_type.starts_with("String") => MessageAttribute { value: fill(text).into(), ..it.clone() },
+        _ => it.clone(),
+    });
+    Ok(Payload {
+        body: body.into(),
+        run_event: own(detail)?.into(),
+        attributes: attributes.collect(),
+        ..Payload::default()
+    })
 }
 
-fn with_attempt_number(body: Bytes, attempt: u32) -> Bytes {
-    match std::str::from_utf8(&body) {
-        Ok(text) if text.contains(ATTEMPT_NUMBER) => text.replace(ATTEMPT_NUMBER, &attempt.to_string()).into(),
-        _ => body,
+/// Which run of which schedule a payload is.
+#[derive(Debug, Deserialize)]
+pub struct RunFacts {
+    /// The id of the run.
+    pub id: String,
+    /// When it was due.
+    pub time: String,
+    /// The ARN of its schedule.
+    pub resources: [String; 1],
+}
+
+impl RunFacts {
+    /// Returns `None` for a payload that is no run.
+    #[must_use]
+    pub fn of(payload: &Payload) -> Option<Self> {
+        serde_json::from_slice(&payload.run_event).ok()
+    }
+
+    /// Returns the attributes that AWS gives the dead letter of a run.
+    #[must_use]
+    pub fn attributes(self) -> [(String, String); 4] {
+        let Self { id, time, resources: [arn] } = self;
+        let all = [
+            ("SCHEDULE_ARN", arn),
+            ("SCHEDULED_TIME", time),
+            ("EXECUTION_ID", id),
+            ("IS_PAYLOAD_TRUNCATED", "false".into()),
+        ];
+        all.map(|(name, value)| (name.to_owned(), value))
+    }
+}
+
+fn set_attempt_number(payload: &mut Payload, attempt: u32) {
+    let texts = payload.attributes.iter_mut().filter(|it| it.data_type.starts_with("String")).map(|it| &mut it.value);
+    for bytes in texts.chain([&mut payload.body]) {
+        if let Some(text) = std::str::from_utf8(bytes).ok().filter(|text| text.contains(ATTEMPT_NUMBER)) {
+            *bytes = text.replace(ATTEMPT_NUMBER, &attempt.to_string()).into();
+        }
     }
 }
 
@@ -157,7 +201,7 @@ pub fn take_event(payload: &mut Payload, attempt: u32) -> Bytes {
     if payload.run_event.is_empty() {
         return payload.body.clone();
     }
-    payload.body = with_attempt_number(std::mem::take(&mut payload.body), attempt);
+    set_attempt_number(payload, attempt);
     std::mem::take(&mut payload.run_event)
 }
 
@@ -177,7 +221,7 @@ pub fn check_content(spec: &ScheduleSpec, scope: &Scope) -> Result<(), Fault> {
         Fault::invalid("Target", reason, &spec.source)
             .because((refusal.code == EntryCode::MalformedDetail).then_some(Cause::NotJson))
     })?;
-    match payload.body.len() {
+    match payload.body.len() + payload.attributes.iter().map(|it| it.value.len()).sum::<usize>() {
         ..=PUT_EVENTS_LIMIT_BYTES => Ok(()),
         bytes => {
             let limit = "bytes of an input with its placeholders replaced";

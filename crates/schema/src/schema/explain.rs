@@ -5,6 +5,7 @@ use jsonschema::error::ValidationErrorKind as Kind;
 use referencing::unescape_segment;
 use serde_json::Value;
 
+use super::formats::FORMAT;
 use super::graph::{Graph, Subschema};
 use super::json::{self, Json};
 use super::meter::Meter;
@@ -69,7 +70,13 @@ fn rule<'a>(graph: &'a Graph, start: usize, pointer: &'a str) -> (&'a Subschema,
             Some(own) => key.as_deref() == Some(own),
             None => key.is_some() || keyword != "not",
         });
-        let Some(child) = child else { return (subschema, if keyword == SEARCH { "pattern" } else { keyword }) };
+        let Some(child) = child else {
+            return match keyword {
+                SEARCH => (subschema, "pattern"),
+                FORMAT => (subschema, "format"),
+                _ => (subschema, keyword),
+            };
+        };
         segments.next_if(|_| child.key.is_some());
         subschema = &graph.subschemas[child.index];
     }
@@ -114,6 +121,7 @@ fn word(
             format!("has too many entries: the maximum is {limit}")
         }
         Kind::UniqueItems => "must not have equal items".to_owned(),
+        Kind::Custom { .. } if keyword == "format" => format!("must have the format {written}"),
         Kind::Custom { .. } => format!("must match the pattern {written}"),
         Kind::AnyOf { .. } | Kind::OneOfNotValid { .. } => "fits none of the alternatives".to_owned(),
         Kind::OneOfMultipleValid { .. } => "must fit exactly one of the alternatives, but fits several".to_owned(),

@@ -19,7 +19,7 @@ use crate::limits::{
 
 /// The address of a schema that has no identifier.
 const BASE: &str = "json-schema:///";
-const IGNORED_LIMIT_KEYWORDS: usize = 10;
+pub(super) const IGNORED_LIMIT_KEYWORDS: usize = 10;
 
 pub(super) struct Graph {
     pub draft: Draft,

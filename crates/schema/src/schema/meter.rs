@@ -270,8 +270,8 @@ impl library::Json for Metered {
 
 #[derive(Clone, Copy)]
 pub(super) struct Node<'a> {
-    meter: Option<&'a Meter<'a>>,
-    value: &'a Json<'a>,
+    pub meter: Option<&'a Meter<'a>>,
+    pub value: &'a Json<'a>,
 }
 
 /// The members of an object or the elements of an array.

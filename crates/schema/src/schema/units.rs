@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jsonschema::{PatternCache, PatternOptions, ValidationError, Validator};
 use serde_json::{Value, json};
 
+use super::formats::{self, Check, FORMAT};
 use super::graph::{self, Graph, Subschema};
 use super::meter::{Apply, Metered, Search};
 use super::plain::Plain;
@@ -73,6 +74,7 @@ impl Units {
             .with_pattern_options(patterns)
             .with_pattern_cache(PatternCache::new())
             .with_keyword(APPLY, move |_, value, _| Ok(Box::new(Apply(number(value)?))))
+            .with_keyword(FORMAT, move |_, value, _| Ok(Box::new(Check(number(value)?))))
             .with_keyword(SEARCH, move |_, value, _| Ok(Box::new(Search(number(value)?))));
         let (root, mut all, mut bytes) = (compiler.unit(0), Vec::new(), 0);
         // Equal units share their compiled form. With many schemas in use, most of the time goes to cache misses.
@@ -126,6 +128,11 @@ impl Compiler<'_> {
         if let (Some(keywords), Some(regex)) = (body.as_object_mut(), self.searches.get(&index)) {
             keywords.remove("pattern");
             keywords.insert(SEARCH.to_owned(), (*regex).into());
+        }
+        if let Some(keywords) = body.as_object_mut()
+            && let Some(position) = keywords.remove("format").as_ref().and_then(formats::position)
+        {
+            keywords.insert(FORMAT.to_owned(), position.into());
         }
         Ok(body)
     }

@@ -66,7 +66,6 @@ pub mod trusted_principals;
 mod unit;
 mod user;
 pub(crate) mod validate;
-pub mod validator;
 
 pub use cluster::updated;
 pub use join::secret_hash;

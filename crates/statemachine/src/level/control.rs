@@ -233,6 +233,7 @@ levels! {
     struct schedules::ScheduleSpec: Scheduler {
         expression, time_zone, start_ms, end_ms, at_ms, since_ms, window_minutes, is_disabled, deletes_itself,
         description, target, input, source, detail_type, key, universal_arn, universal_input, progress,
+        attributes: ScheduleAttributes,
     };
     enum schemas::SchemaFormat: Schemas { Unspecified, Draft4, Draft2020, OpenApi3 };
     struct schemas::SchemaSpec: Schemas {

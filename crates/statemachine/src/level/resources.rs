@@ -7,7 +7,7 @@ use crate::codec::control::{
     PutResource, alarms, findings, keys, move_tasks, partners, regions, schedules, schemas, token_keys,
 };
 use crate::codec::{self, replay};
-use crate::control::{archive, destination, validator};
+use crate::control::{archive, destination};
 pub use crate::level::log_resources::{LOG_DELIVERY, LOG_DELIVERY_DESTINATION, LOG_DELIVERY_SOURCE, LOG_POLICY};
 use crate::level::{Feature, NeedsLevel};
 pub use crate::resource_arn::{ArnForm, NameForm};
@@ -200,29 +200,32 @@ pub const DISCOVERER: ResourceLevels = ResourceLevels {
 
 /// Validators.
 pub const VALIDATOR: ResourceLevels = ResourceLevels {
-    kind: validator::KIND,
+    kind: "validator",
     arn: ArnForm::EVENTS,
     feature: Feature::EventValidation,
     request: "bascule.v1.CreateValidatorRequest",
-    settings: &[(
-        Feature::EventValidation,
-        &[
-            "name",
-            "description",
-            "event_bus_arn",
-            "source",
-            "detail_type",
-            "schema_arn",
-            "schema_version",
-            "tags",
-            "mode",
-            "mode=VALIDATION_MODE_UNSPECIFIED",
-            "mode=VALIDATION_MODE_OFF",
-            "mode=VALIDATION_MODE_WARN",
-            "mode=VALIDATION_MODE_REJECT",
-            "mode=VALIDATION_MODE_QUARANTINE",
-        ],
-    )],
+    settings: &[
+        (
+            Feature::EventValidation,
+            &[
+                "name",
+                "description",
+                "event_bus_arn",
+                "source",
+                "detail_type",
+                "schema_arn",
+                "schema_version",
+                "tags",
+                "mode",
+                "mode=VALIDATION_MODE_UNSPECIFIED",
+                "mode=VALIDATION_MODE_OFF",
+                "mode=VALIDATION_MODE_WARN",
+                "mode=VALIDATION_MODE_REJECT",
+                "mode=VALIDATION_MODE_QUARANTINE",
+            ],
+        ),
+        (Feature::EnforcedFormats, &["enforce_formats"]),
+    ],
 };
 
 /// Detectors of security findings.

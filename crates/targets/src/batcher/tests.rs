@@ -62,6 +62,7 @@ fn attempt<'a>(
         trace: None,
         http: HttpParameters::default(),
         order: None,
+        attributes: Vec::new(),
     };
     let abandoned = Arc::clone(abandoned);
     Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))

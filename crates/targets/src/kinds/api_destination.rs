@@ -1,4 +1,4 @@
-//! Delivers to API destinations with one HTTPS request per event, authenticated by their connection.
+//! Delivers to API destinations with one HTTP request per event, authenticated by their connection.
 //!
 //! In: a delivery, and the API destination and its connection from the view.
 //! Out: the delivery outcome.
@@ -6,6 +6,7 @@
 
 mod clients;
 mod cloud_event;
+mod evidence;
 mod request;
 mod token_request;
 pub(super) mod tokens;
@@ -14,11 +15,11 @@ use std::sync::Arc;
 
 use bascule_api::v1::{CloudEventsMode, CreateApiDestinationRequest};
 use bascule_api::{fields, method};
-use bascule_egress::{Address, Failure, Http};
+use bascule_egress::{Address, Failure, Http, Security};
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::connection::{Connection, Secret};
-use bascule_model::destination::Destination;
+use bascule_model::destination::{Destination, PLAIN_HTTP};
 use bascule_model::fault::Fault;
 use bascule_model::header;
 use bascule_model::target::Target;
@@ -33,7 +34,7 @@ use crate::kinds::api_destination::clients::Clients;
 use crate::kinds::api_destination::cloud_event::CloudEvent;
 use crate::kinds::api_destination::request::{InvalidHttpRequest, RequestParts};
 use crate::limits::HTTP_RESPONSE_LIMIT_BYTES;
-use crate::outcome::AttemptOutcome;
+use crate::outcome::{AttemptOutcome, EventText, Quotation};
 use crate::sinks;
 use crate::tokens::TargetTokens;
 
@@ -118,15 +119,19 @@ impl Invoker for DestinationInvoker {
         Box::pin(async move {
             let ResolvedDestination { destination, connection, tokens, http, .. } =
                 self.resolve(view, lane, &lane.target.arn).await?;
-            let host = destination.endpoint.split(['/', '?']).nth(2).unwrap_or_default();
-            let address = host.parse::<Address>().or_else(|_| format!("{host}:443").parse::<Address>());
-            let address = address.map_err(|_| InvalidHttpRequest("the endpoint has no valid host".to_owned()))?;
-            let security = sinks::tls(&self.ports.outbound, &connection)?;
+            let address = Address::of_url(&destination.endpoint);
+            let address = address.ok_or_else(|| InvalidHttpRequest("the endpoint has no valid host".to_owned()))?;
+            let (security, found) = match destination.endpoint.starts_with(PLAIN_HTTP) {
+                true => (Security::Plaintext, "accepts connections without TLS"),
+                false => (
+                    sinks::tls(&self.ports.outbound, &connection)?,
+                    "accepts TLS connections and has a trusted certificate",
+                ),
+            };
             http.outbound().connect(&address, &security).await?;
             let token = if tokens.bearer().await?.is_some() { ", and the connection has a token" } else { "" };
             Ok(format!(
-                "{address} accepts TLS connections and has a trusted certificate{token}. No request was sent, so the \
-                 path and the credentials were not checked."
+                "{address} {found}{token}. No request was sent, so the path and the credentials were not checked."
             ))
         })
     }
@@ -168,7 +173,7 @@ impl DestinationInvoker {
             )
         })?;
         let tokens = TargetTokens::new(&self.ports, lane, stored, connection.auth.clone());
-        let http = self.clients.get(&self.ports, stored, &connection)?;
+        let http = self.clients.get(&self.ports, stored, &connection, &destination.endpoint)?;
         Ok(ResolvedDestination { destination, cloud_events, connection, tokens, http })
     }
 
@@ -192,15 +197,25 @@ impl DestinationInvoker {
             token: token.as_ref().map(Secret::reveal),
         };
         let limits = ApiDestination.call_limits(target);
-        let answer = http.call_within(parts.request()?, HTTP_RESPONSE_LIMIT_BYTES, limits.timeout).await;
-        let answer = answer.map_err(|failure| match failure {
-            Failure::Timeout => limits.timed_out(),
-            other => other.into(),
-        })?;
-        invocation.http_status.get_or_init(|| answer.status);
-        if matches!(answer.status, 401 | 407) && token.is_some() {
-            tokens.rejected();
+        let request = parts.request()?;
+        let url = request.uri().clone();
+        let answer = http.call_for_start(request, HTTP_RESPONSE_LIMIT_BYTES, limits.timeout).await;
+        let mut outcome = match &answer {
+            Ok(answer) => {
+                invocation.http_status.get_or_init(|| answer.status);
+                if matches!(answer.status, 401 | 407) && token.is_some() {
+                    tokens.rejected();
+                }
+                crate::http::outcome(answer, self.ports.clock.wall())
+            }
+            Err(Failure::Timeout) => limits.timed_out(),
+            Err(other) => other.clone().into(),
+        };
+        // Older nodes would show these words to callers who may not read the event.
+        if let Some(message) = outcome.failure_message().filter(|_| invocation.view.has(Feature::EncryptedQuotations)) {
+            let words = evidence::describe((&destination, &connection, parts.token), &url, answer.as_ref().ok());
+            *message = EventText::quoting(&format!("{message}. "), Quotation::new(&words), "");
         }
-        Ok(crate::http::outcome(&answer, self.ports.clock.wall()))
+        Ok(outcome)
     }
 }

@@ -48,10 +48,12 @@ pub fn create_rows(owed: &str) -> Vec<Row> {
     rows
 }
 
-fn history(event_id: &str) -> [Row; 2] {
+fn history(event_id: &str) -> [Row; 3] {
     let explain = ExplainEventRequest { event_id: text(event_id), event_bus_name: text("orders"), rule: String::new() };
     let search = SearchEventsRequest { event_bus_name: text("orders"), ..SearchEventsRequest::default() };
-    [row(&explain, &[("bascule:ReadEventHistory", BUS)]), row(&search, &[("bascule:ReadEventHistory", BUS)])]
+    let by_content = SearchEventsRequest { event_pattern: text(r#"{"detail":{"id":[1]}}"#), ..search.clone() };
+    let read = ("bascule:ReadEventHistory", BUS);
+    [row(&explain, &[read]), row(&search, &[read]), row(&by_content, &[read, ("bascule:GetEvent", BUS)])]
 }
 
 fn permissions() -> Vec<Row> {

@@ -60,9 +60,9 @@ async fn a_webhook_uses_the_ca_the_name_and_the_certificate_of_its_connection() 
     let (ca, name) = ("--tls-ca-file ~/pki/authority.pem", "--tls-server-name localhost");
     let certificate = "--tls-certificate-file ~/client.pem --tls-key-file ~/client.pem";
     for (settings, error) in [
-        (format!("--tls-ca-file ~/other.pem {name} {certificate}"), "invalid peer certificate"),
-        (format!("{ca} {certificate}"), "not valid for name"),
-        (format!("{ca} {name}"), "CertificateRequired"),
+        (format!("--tls-ca-file ~/other.pem {name} {certificate}"), "is from an unknown CA"),
+        (format!("{ca} {certificate}"), "is not for `127.0.0.1`"),
+        (format!("{ca} {name}"), "requires a client certificate"),
     ] {
         says(&daemon, &format!("connection update hook --no-login {settings}"), true, "")?;
         client.put_one(entry("test", "t", "{}")).await?;

@@ -5,7 +5,10 @@ use futures_util::{StreamExt, stream};
 
 use bascule_api::error::Error as Failure;
 use bascule_api::reasons::Reason;
-use bascule_api::v1::{Diagnosis, DiagnosisReason, ExplainEventRequest, ExplainEventResponse, ListEventBusesRequest};
+use bascule_api::v1::{
+    Diagnosis, DiagnosisReason, ExplainEventRequest, ExplainEventResponse, ListEventBusesRequest,
+    ListScheduleGroupsRequest,
+};
 use bascule_cli_io::client::{ApiClient, list_all};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
@@ -27,6 +30,9 @@ pub struct ExplainArgs {
     /// Name or ARN of the bus [default: every bus whose history you may read]
     #[arg(long)]
     bus: Option<String>,
+    /// The id is that of a run of this group's schedules [default: the groups are asked if no bus knows the event]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bus", "rule"])]
+    schedule_group: Option<String>,
     /// Explain only this rule, however far it was from matching
     #[arg(long, value_name = "NAME")]
     rule: Option<String>,
@@ -39,7 +45,9 @@ pub struct ExplainArgs {
 pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?.with_min_timeout(CALL_MIN_MS);
     let mut notes = Vec::new();
-    let buses = match args.bus {
+    let named = args.bus.or(args.schedule_group.as_deref().map(history::of_group));
+    let may_be_run = named.is_none() && args.rule.is_none();
+    let buses = match named {
         Some(bus) => vec![bus],
         None => match bus_names(&client).await {
             Err(error) if is_denied(&error) => {
@@ -55,6 +63,9 @@ pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
     let id = args.id.trim();
     let answers = ask(&client, id, &args.rule.unwrap_or_default(), &buses, &mut notes).await?;
     let (mut found, unknown): (Vec<_>, Vec<_>) = answers.into_iter().partition(|it| !it.arrivals.is_empty());
+    if found.is_empty() && may_be_run {
+        found = runs(&client, id, &mut notes).await;
+    }
     if found.is_empty() {
         let least_sure = unknown.iter().max_by_key(|it| reason(it) == DiagnosisReason::HistoryIncomplete);
         let view = history::not_found(id, least_sure, &unknown, &notes);
@@ -75,6 +86,30 @@ async fn bus_names(client: &ApiClient) -> Result<Vec<String>, Error> {
     let buses =
         list_all!(client, ListEventBusesRequest { name_prefix: String::new(), allow_stale: false }, event_buses);
     Ok(buses.into_iter().map(|bus| bus.name).collect())
+}
+
+/// Looks for the event among the runs of schedules, as far as the caller may.
+async fn runs(client: &ApiClient, id: &str, notes: &mut Vec<String>) -> Vec<ExplainEventResponse> {
+    let asked = async {
+        let groups = list_all!(
+            client,
+            ListScheduleGroupsRequest { name_prefix: String::new(), allow_stale: false },
+            schedule_groups
+        );
+        let groups: Vec<String> = groups.iter().map(|group| history::of_group(&group.name)).collect();
+        ask(client, id, "", &groups, notes).await
+    };
+    match asked.await {
+        Ok(answers) => answers.into_iter().filter(|it| !it.arrivals.is_empty()).collect(),
+        Err(error) => {
+            if refusal(&error) != Some(Reason::ResourceNotFound) {
+                notes.push(
+                    "The runs of schedules could not be searched. Name their group with --schedule-group.".into(),
+                );
+            }
+            Vec::new()
+        }
+    }
 }
 
 /// Returns the answers of the buses, and notes those that gave none. Fails if none did.

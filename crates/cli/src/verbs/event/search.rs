@@ -2,8 +2,10 @@
 
 use clap::{Args, ValueEnum};
 
+use bascule_api::field_search::pattern_of;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{EventOutcome, HistoryCoverage, SearchEventsRequest, SearchEventsResponse};
+use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::time;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
@@ -11,6 +13,7 @@ use bascule_cli_io::output::history;
 use bascule_model::time::Millis;
 
 use super::explain::CALL_MIN_MS;
+use crate::verbs::resource::flags::document;
 use crate::verbs::{CliContext, CliOutcome};
 
 /// The most pages that one command reads. The output then says how to go on.
@@ -22,6 +25,18 @@ pub struct SearchArgs {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
+    /// List the runs of this group's schedules instead
+    #[arg(long, value_name = "NAME", conflicts_with = "bus")]
+    schedule_group: Option<String>,
+    /// List the runs of this schedule instead; its group is `default` unless you name another
+    #[arg(long, value_name = "NAME", conflicts_with = "bus")]
+    schedule: Option<String>,
+    /// Only events with this value, such as `detail.order.id=42`; may be repeated
+    #[arg(long = "field", value_name = "PATH=VALUE", conflicts_with = "pattern")]
+    fields: Vec<String>,
+    /// Only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    #[arg(long, value_name = "JSON")]
+    pattern: Option<String>,
     /// Only events of exactly this source
     #[arg(long)]
     source: Option<String>,
@@ -85,9 +100,16 @@ impl Outcome {
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
 pub async fn run(args: SearchArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let event_pattern = match args.pattern {
+        Some(pattern) => document("--pattern", pattern, &mut ctx.inputs)?,
+        None => pattern_of(&args.fields).map_err(|problem| Error::Argument { flag: "--field", problem })?,
+    };
     let client = ctx.connector.connect().await?.with_min_timeout(CALL_MIN_MS);
+    let group = args.schedule_group.as_deref().or(args.schedule.as_ref().map(|_| "default"));
     let filter = SearchEventsRequest {
-        event_bus_name: args.bus,
+        event_bus_name: group.map_or(args.bus, history::of_group),
+        schedule: args.schedule.unwrap_or_default(),
+        event_pattern,
         source: args.source.unwrap_or_default(),
         detail_type: args.detail_type.unwrap_or_default(),
         outcomes: args.outcomes.into_iter().map(|it| it.to_api().into()).collect(),
@@ -96,11 +118,30 @@ pub async fn run(args: SearchArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
         end_time: args.to.map(timestamp),
         ..SearchEventsRequest::default()
     };
-    let mut all = SearchEventsResponse { next_page_token: args.page_token.unwrap_or_default(), ..Default::default() };
-    let mut wanted = args.limit;
-    for _ in 0..PAGES_MAX_COUNT {
+    let filter = SearchEventsRequest { page_token: args.page_token.unwrap_or_default(), ..filter };
+    let found = search(&client, &filter, args.limit, PAGES_MAX_COUNT).await?;
+    Ok(CliOutcome::done(history::recent_events(&filter.event_bus_name, &found)))
+}
+
+/// Reads up to `limit` events from up to `pages` pages.
+///
+/// # Errors
+/// Fails if an API call fails, or the node ignores the pattern.
+pub async fn search(
+    client: &ApiClient,
+    filter: &SearchEventsRequest,
+    limit: u32,
+    pages: usize,
+) -> Result<SearchEventsResponse, Error> {
+    let mut all = SearchEventsResponse { next_page_token: filter.page_token.clone(), ..Default::default() };
+    let mut wanted = limit;
+    for _ in 0..pages {
         let (page_size, page_token) = (wanted.min(PAGE_MAX_COUNT), all.next_page_token.clone());
         let page = client.read(SearchEventsRequest { page_size, page_token, ..filter.clone() }).await?;
+        if !filter.event_pattern.is_empty() && !page.pattern_applied {
+            let problem = "the node is too old to search by content; upgrade the cluster".to_owned();
+            return Err(Error::Argument { flag: "--field or --pattern", problem });
+        }
         wanted = wanted.saturating_sub(u32::try_from(page.events.len()).unwrap_or(u32::MAX));
         all.events.extend(page.events);
         all.next_page_token = page.next_page_token;
@@ -109,7 +150,7 @@ pub async fn run(args: SearchArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
             break;
         }
     }
-    Ok(CliOutcome::done(history::recent_events(&filter.event_bus_name, &all)))
+    Ok(all)
 }
 
 fn add_coverage(all: &mut HistoryCoverage, page: HistoryCoverage) {

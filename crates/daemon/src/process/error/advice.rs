@@ -35,7 +35,8 @@ impl Error {
             Self::AuditFolder { .. } => "See docs/troubleshooting.md#audit-log-unusable",
             Self::InUse { .. } => "Stop the other process first, or use another data folder",
             Self::NotLoopback { .. } => {
-                "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`"
+                "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`. For tests, \
+                 `--emulator` lets `--aws` be any address"
             }
             Self::LogFileRefused { .. } | Self::LogFolderInside { .. } => "Choose another path outside the data folder",
             Self::Keys(_) => {

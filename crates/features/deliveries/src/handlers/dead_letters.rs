@@ -28,6 +28,7 @@ use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_permissions::operation::Operation;
 use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::put::runs::RunFacts;
 use bascule_statemachine::codec::control::schedule_runs::GROUP_PREFIX;
 use bascule_statemachine::codec::control::schedules::{DEFAULT_GROUP, GROUP_KIND};
 use bascule_statemachine::codec::payload::Payload;
@@ -230,6 +231,9 @@ impl Handlers {
     ) -> Result<DeadLetter, Refusal> {
         // One that cannot be decrypted is listed anyway, so that the caller learns of it.
         let payload = if omit_event { None } else { self.decrypt_letter(view, row).await? };
+        let run = payload.as_ref().and_then(RunFacts::of);
+        let (schedule_arn, scheduled_time) =
+            run.map(|RunFacts { resources: [arn], time, .. }| (arn, time)).unwrap_or_default();
         let event = payload.map(|payload| String::from_utf8_lossy(&payload.body).into_owned()).unwrap_or_default();
         let condition = match attribute(row, "EXHAUSTED_RETRY_CONDITION") {
             "MaximumRetryAttempts" => ExhaustedRetryCondition::MaximumRetryAttempts,
@@ -248,6 +252,8 @@ impl Handlers {
             event,
             dead_lettered_time: Some(timestamp(row.enqueued())),
             target_id,
+            schedule_arn,
+            scheduled_time,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! API destinations: HTTPS endpoints that rules call through a connection.
+//! API destinations: HTTP endpoints that rules call through a connection.
 
 use bascule_api::fields::Fields;
 use bascule_api::status::Refusal;
@@ -8,7 +8,7 @@ use bascule_api::v1::{
 };
 use bascule_handlers::in_use::DeletedResource;
 use bascule_handlers::resource_handlers;
-use bascule_handlers::resources::{Needs, Reference, ResourceDefinition};
+use bascule_handlers::resources::{Draft, Needs, Reference, ResourceDefinition};
 use bascule_ingress::errors;
 use bascule_model::arn::Arn;
 use bascule_model::destination;
@@ -56,6 +56,13 @@ impl ResourceDefinition for ApiDestinations {
             Some(0) => Err(errors::field("InvocationRateLimitPerSecond", "it must be at least 1", "0")),
             _ => Ok(()),
         }
+    }
+
+    async fn prepare(draft: &mut Draft<'_, CreateApiDestinationRequest>) -> Result<(), Refusal> {
+        // The operator may have removed the range since, which must not prevent other changes.
+        let update: UpdateApiDestinationRequest = draft.request.converted();
+        let endpoint = update.invocation_endpoint.unwrap_or_default();
+        super::check_plain_http(draft.services, draft.view, draft.permit.account(), ("InvocationEndpoint", &endpoint))
     }
 
     fn limit(quotas: &Quotas) -> u32 {

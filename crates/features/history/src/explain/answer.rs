@@ -14,12 +14,13 @@ use bascule_model::arn::Arn;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_pattern::Event;
+use bascule_statemachine::level::resources::SCHEDULE_GROUP;
 
 use super::delivery::Delivery;
 use super::live::Live;
 use super::missed::{NEWER_RULES, Search, is_for_all_rules, may_compare};
 use super::reasons::{Names, labelled, quote};
-use super::to_api;
+use super::{runs, to_api};
 use crate::query::NoPayload;
 use crate::record::{Coverage, EventRecord, Outcome, TargetName};
 
@@ -52,8 +53,9 @@ struct Placed {
 
 /// Returns the targets that the question covers.
 pub(super) fn asked_targets<'a>(query: &ExplainQuery, record: &'a EventRecord) -> Vec<&'a TargetName> {
-    // The end of a deleted rule's deliveries makes the rule look like one more target.
-    let rules: BTreeSet<u64> = record.targets.iter().map(|target| target.rule_uid).collect();
+    // The end of a deleted rule's deliveries makes the rule look like one more target. The hidden rule of a schedule
+    // has the uid of its target.
+    let rules: BTreeSet<u64> = record.targets.iter().map(|it| it.rule_uid).filter(|_| query.runs.is_none()).collect();
     let targets = record.targets.iter().filter(|target| !rules.contains(&target.uid));
     targets.filter(|target| query.rule.as_ref().is_none_or(|rule| *rule == target.rule_name)).collect()
 }
@@ -62,15 +64,21 @@ pub(super) fn answer(facts: &Facts) -> ExplainEventResponse {
     let Facts { query, records, coverage, content, .. } = facts;
     let (id, mut notes) = (query.id.to_string(), Vec::new());
     let scope = query.view.cluster.as_ref().map(|cluster| cluster.scope.of_account(query.bus.account));
-    let bus_arn = scope.map(|scope| Arn::bus(&scope, &query.bus.name).to_string()).unwrap_or_default();
-    let rule = query.rule.as_deref().unwrap_or_default();
-    let names = Names { id: &id, bus: query.bus.name.as_str(), rule, ..Names::default() };
+    let (group, rule) = match &query.runs {
+        Some(runs) => (runs.group.as_str(), runs::schedule_name(records)),
+        None => ("", query.rule.as_deref().unwrap_or_default()),
+    };
+    let bus_arn = scope.map_or_else(String::new, |scope| match group {
+        "" => Arn::bus(&scope, &query.bus.name).to_string(),
+        _ => SCHEDULE_GROUP.arn_of(&scope, group),
+    });
+    let names = Names { id: &id, bus: query.bus.name.as_str(), group, rule, ..Names::default() };
     let deliveries = deliveries(facts, names, &bus_arn);
-    let is_answered = query.rule.is_some() && !deliveries.is_empty();
+    let is_answered = query.runs.is_some() || (query.rule.is_some() && !deliveries.is_empty());
     let missed_rules = if is_answered { Vec::new() } else { missed_rules(facts, &mut notes) };
     let diagnosis = match (records.first(), deliveries.first()) {
         (None, _) => not_found(coverage, names),
-        (_, Some(worst)) => of_deliveries(&worst.shown, &deliveries),
+        (_, Some(worst)) => of_deliveries(&worst.shown, &deliveries, query.runs.is_some()),
         (Some(first), None) => without_delivery(facts, first, names, missed_rules.first()),
     };
     match content {
@@ -120,9 +128,11 @@ fn severity(diagnosis: &Diagnosis) -> (EventOutcome, bool) {
     (outcome.unwrap_or(EventOutcome::Pending), !matches!(diagnosis.reason(), Reason::Delivered | Reason::InProgress))
 }
 
-fn of_deliveries(worst: &ExplainedDelivery, all: &[Placed]) -> Diagnosis {
+fn of_deliveries(worst: &ExplainedDelivery, all: &[Placed], is_run: bool) -> Diagnosis {
     let mut diagnosis = worst.diagnosis.clone().unwrap_or_default();
-    if !worst.rule_name.is_empty() {
+    if is_run {
+        diagnosis.summary = format!("Schedule `{}`: {}", worst.rule_name, diagnosis.summary);
+    } else if !worst.rule_name.is_empty() {
         diagnosis.summary = format!("Rule `{}`, target `{}`: {}", worst.rule_name, worst.target_id, diagnosis.summary);
     }
     let newest = || all.iter().filter(|it| !it.is_superseded).filter_map(|it| it.shown.diagnosis.as_ref());

@@ -47,7 +47,7 @@ impl Delivery<'_> {
         let local_bus = self.arn().filter(|arn| is_forwarded && self.view.bus_of(arn).is_some());
         let letter = end.filter(|end| end.status() == FinalStatus::DeadLettered);
         ExplainedDelivery {
-            rule_name: self.target.rule_name.clone(),
+            rule_name: self.names().rule.to_owned(),
             target_id: self.target.target_id.clone(),
             target_arn: self.target.target_arn.clone(),
             diagnosis: Some(diagnosis),
@@ -83,7 +83,8 @@ impl Delivery<'_> {
 
     fn names(&self) -> Names<'_> {
         let TargetName { rule_name, target_id, target_arn, .. } = self.target;
-        Names { rule: rule_name, target: target_id, arn: target_arn, ..self.names }
+        let rule = if self.names.group.is_empty() { rule_name } else { self.names.rule };
+        Names { rule, target: target_id, arn: target_arn, ..self.names }
     }
 
     fn say(&self, outcome: EventOutcome, reason: Reason, detail: &str) -> Diagnosis {
@@ -145,15 +146,21 @@ impl Delivery<'_> {
             _ => Reason::TargetRefused,
         };
         let has_queue = self.view.lane(Uid(self.target.uid)).is_some_and(|lane| lane.target.dead_letter.is_some());
+        let (owner, flag) = match self.names.group {
+            "" => ("bus", "--bus {bus}"),
+            _ => ("schedule group", "--schedule-group {group}"),
+        };
         let place = match (end.queue, self.letter_arn(end)) {
-            (0, _) if has_queue => "The dead letter went to the bus, not to the target's dead-letter queue.".to_owned(),
-            (0, _) => "The dead letter went to the bus.".to_owned(),
+            (0, _) if has_queue => {
+                format!("The dead letter went to the {owner}, not to the target's dead-letter queue.")
+            }
+            (0, _) => format!("The dead letter went to the {owner}."),
             (_, Some(queue)) => format!("The dead letter went to `{queue}`."),
             (_, None) => "The dead letter went to a queue that has been deleted since.".to_owned(),
         };
         let mut diagnosis = self.say(EventOutcome::DeadLettered, reason, &format!("{} {place}", self.error(end)));
         let from = match end.queue {
-            0 => Some("--bus {bus}".to_owned()),
+            0 => Some(flag.to_owned()),
             _ => self.letter_arn(end).map(|queue| format!("--queue {queue}")),
         };
         if let Some(from) = from.filter(|_| !matches!(reason, Reason::HopLimit | Reason::RegionHopLimit)) {

@@ -10,6 +10,8 @@ const QUOTE_LIMIT_CHARS: usize = 500;
 pub(super) struct Names<'a> {
     pub(super) id: &'a str,
     pub(super) bus: &'a str,
+    /// The group of schedules, if the event is a run. `rule` is then its schedule.
+    pub(super) group: &'a str,
     pub(super) rule: &'a str,
     pub(super) target: &'a str,
     pub(super) arn: &'a str,
@@ -21,6 +23,7 @@ impl Names<'_> {
         let names = [
             ("{id}", self.id),
             ("{bus}", self.bus),
+            ("{group}", self.group),
             ("{rule}", self.rule),
             ("{target}", self.target),
             ("{region}", region),
@@ -32,6 +35,7 @@ impl Names<'_> {
     /// Puts a reason into words. `detail` is what is particular to this event, in sentences.
     pub(super) fn diagnosis(&self, outcome: EventOutcome, reason: Reason, detail: &str) -> Diagnosis {
         let (_, meaning, advice) = REASONS.iter().find(|(it, ..)| *it == reason).copied().unwrap_or((reason, "", ""));
+        let advice = super::runs::advice(reason).filter(|_| !self.group.is_empty()).unwrap_or(advice);
         let summary = format!("{meaning} {detail}").trim_end().to_owned();
         Diagnosis { outcome: outcome.into(), reason: reason.into(), summary, advice: self.fill(advice) }
     }

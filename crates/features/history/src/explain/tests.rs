@@ -120,7 +120,8 @@ impl Case {
         let view = Arc::new(View::of(ControlIndex(9), state));
         let bus = |uid| Arc::clone(view.bus_by_uid(Uid(uid)).unwrap());
         let (bus, other_buses) = (bus(1), vec![bus(2)]);
-        let query = ExplainQuery { view, bus, id: EventId([7; 16]), rule, shows_content, texts: None, other_buses };
+        let query =
+            ExplainQuery { view, bus, runs: None, id: EventId([7; 16]), rule, shows_content, texts: None, other_buses };
         Facts { query, records, coverage, content, live: BTreeMap::from([((0, 0, TARGET.0), live)]) }
     }
 }
@@ -224,7 +225,7 @@ fn every_reason_has_an_answer_of_its_own() {
 #[test]
 fn the_manual_lists_every_reason() {
     const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo test -p bascule-history -->\n";
-    let names = Names { id: "ID", bus: "BUS", rule: "RULE", target: "TARGET", arn: "ARN" };
+    let names = Names { id: "ID", bus: "BUS", group: "", rule: "RULE", target: "TARGET", arn: "ARN" };
     let word = |name: &'static str| name.splitn(3, '_').last().unwrap();
     let mut table = "| Reason | Outcome | Meaning | What to do |\n|---|---|---|---|\n".to_owned();
     for ((reason, meaning, advice), (_, change)) in REASONS.iter().zip(SITUATIONS) {

@@ -22,6 +22,7 @@ use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::move_tasks::dead_letter_key;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::home_group;
+use bascule_routing::put::runs::RunFacts;
 use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement, public_sequence};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::LeasedMessage;
@@ -235,6 +236,10 @@ impl Handlers {
         let id = message.delivery_id().unwrap_or_default();
         let permit = TextPermit::for_receiver(message, &payload);
         let own = TextReader::new(&self.services.crypto, view, Some(permit)).attributes(message).await.into_iter();
+        // Only the run's own event, which is encrypted, says which schedule a dead letter is from.
+        let is_letter = message.attributes().any(|(name, _)| name == "ERROR_CODE");
+        let own =
+            own.chain(is_letter.then(|| RunFacts::of(&payload)).flatten().into_iter().flat_map(RunFacts::attributes));
         let trace = payload.xray_header();
         let (traceparent, tracestate) = payload.trace().map(|it| (it.traceparent(), it.state)).unwrap_or_default();
         // Older nodes cannot read a handle that includes the time.
@@ -247,7 +252,7 @@ impl Handlers {
             sequence_number: message.fifo().map_or(payload.ordering_sequence, |fifo| {
                 public_sequence(fifo.control_index, received.receipt.sequence)
             }),
-            message_attributes: send_message::attributes_to_api(payload.attributes),
+            message_attributes: bascule_handlers::message_attributes::to_api(payload.attributes),
             message_id: id.to_string(),
             receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
             body: String::from_utf8_lossy(&payload.body).into_owned(),

@@ -6,7 +6,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{MessageAttribute, SendMessageEntry, SendMessageRequest, SendMessageResponse, SendMessageResult};
 use bascule_authz::permit::Permit;
-use bascule_handlers::{ApiService, request_fields};
+use bascule_handlers::{ApiService, message_attributes, request_fields};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
@@ -19,7 +19,7 @@ use bascule_routing::error::EntryError;
 use bascule_routing::put::Accepted;
 use bascule_routing::queue_space::{ReserveError, SizeSources};
 use bascule_statemachine::codec::frame::counted_bytes;
-use bascule_statemachine::codec::payload::{self, Payload};
+use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::NewMessage;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::limits::SEND_LIMIT_ROWS;
@@ -29,7 +29,7 @@ use bascule_view::{Queue, View};
 use super::fifo;
 use crate::Handlers;
 use crate::handlers::queue_settings;
-use crate::limits::{MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES, MESSAGE_ATTRIBUTES_LIMIT_COUNT, MESSAGE_LIMIT_BYTES};
+use crate::limits::MESSAGE_LIMIT_BYTES;
 
 struct SendInput {
     queue: request_fields::NameOrArn,
@@ -71,7 +71,6 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
     let max_bytes = if queue.max_message_bytes == 0 { MESSAGE_LIMIT_BYTES } else { queue.max_message_bytes };
     for (field, found, max, unit) in [
         ("Body", size(&entry.body, &entry.message_attributes), max_bytes as usize, "bytes, including attributes"),
-        ("MessageAttributes", entry.message_attributes.len(), MESSAGE_ATTRIBUTES_LIMIT_COUNT, "attributes"),
         ("TraceHeader", entry.trace_header.len(), TRACE_HEADER_LIMIT_CHARS, "bytes"),
     ] {
         if found > max {
@@ -85,7 +84,7 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
         return Err(errors::field("MessageGroupId", reason, &group));
     }
     let delay_s = queue_settings::delay(entry.delay_seconds.filter(|_| !queue.is_fifo()).unwrap_or(queue.delay_s))?;
-    let attributes = entry.message_attributes.into_iter().map(check_attribute).collect::<Result<_, _>>()?;
+    let attributes = message_attributes::from_api(entry.message_attributes)?;
     let (trace_header, trace) = (entry.trace_header, TraceContext::parse(&entry.traceparent, &entry.tracestate));
     let payload = Payload {
         body: entry.body.into(),
@@ -96,43 +95,6 @@ fn check_entry(entry: SendMessageEntry, queue: &Queue) -> Result<(Payload, u32),
         ..Payload::default()
     };
     Ok((payload.with_trace(trace.as_ref()), delay_s))
-}
-
-fn check_attribute((name, attribute): (String, MessageAttribute)) -> Result<payload::MessageAttribute, Refusal> {
-    let invalid = |reason: &str| Err(errors::field("MessageAttributes", reason, &name));
-    let MessageAttribute { data_type, string_value: text, binary_value: binary } = attribute;
-    if name.len().max(data_type.len()) > MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES {
-        return invalid(&format!("name and type are limited to {MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES} bytes each"));
-    }
-    let is_word =
-        |word: &str| !word.is_empty() && word.chars().all(|it| it.is_alphanumeric() || matches!(it, '_' | '-'));
-    if !name.split('.').all(is_word) {
-        return invalid("a name consists of letters, digits, `_` and `-`, with single dots in between");
-    }
-    if ["aws.", "amazon."].iter().any(|prefix| name.to_ascii_lowercase().starts_with(prefix)) {
-        return invalid("names that start with `AWS.` or `Amazon.` are reserved");
-    }
-    let value = match data_type.split('.').next() {
-        Some("Number") if !text.parse().is_ok_and(f64::is_finite) => return invalid("the value is not a number"),
-        Some("String" | "Number") if !text.is_empty() && binary.is_empty() => text.into(),
-        Some("Binary") if text.is_empty() && !binary.is_empty() => binary.into(),
-        Some("String" | "Number" | "Binary") => return invalid("it needs one non-empty value that matches its type"),
-        _ => return invalid("the type must be `String`, `Number` or `Binary`"),
-    };
-    Ok(payload::MessageAttribute { name, data_type, value })
-}
-
-pub(super) fn attributes_to_api(stored: Vec<payload::MessageAttribute>) -> BTreeMap<String, MessageAttribute> {
-    let to_api = |payload::MessageAttribute { name, data_type, value }| {
-        let mut attribute = MessageAttribute { data_type, ..MessageAttribute::default() };
-        if attribute.data_type.starts_with("Binary") {
-            attribute.binary_value = value.into();
-        } else {
-            attribute.string_value = String::from_utf8_lossy(&value).into_owned();
-        }
-        (name, attribute)
-    };
-    stored.into_iter().map(to_api).collect()
 }
 
 fn deleted(queue: &Queue) -> Refusal {

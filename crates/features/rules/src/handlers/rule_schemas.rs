@@ -13,8 +13,8 @@ use bascule_permissions::operation::Operation;
 use bascule_schema::{Candidate, can_match};
 use bascule_statemachine::codec::control::schemas::SCHEMA_KIND;
 use bascule_statemachine::control::archive::BUS_KIND;
-use bascule_statemachine::control::validator;
 use bascule_statemachine::level::resources::SCHEMA;
+use bascule_view::validators::spec as validator;
 use bascule_view::{SchemaVersion, View};
 
 use crate::Handlers;

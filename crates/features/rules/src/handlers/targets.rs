@@ -102,8 +102,6 @@ pub struct TargetRule<'a> {
     pub stored: Option<&'a Rule>,
     /// The caller's account. `None` for a schedule, which only its own account can have.
     pub caller: Option<AccountId>,
-    /// Whether this node records the events for targets in AWS.
-    pub is_emulator: bool,
     /// The time at which its role must be assumable.
     pub now: Millis,
 }
@@ -126,7 +124,7 @@ impl TargetRule<'_> {
         if target.ordered {
             Services::require_feature(view, Feature::Ordering)?;
         }
-        let route = route::resolve(view, self.arn.account().unwrap_or_default(), &target.arn, stored, self.is_emulator);
+        let route = route::resolve(view, self.arn.account().unwrap_or_default(), &target.arn, stored);
         target.route = route.unwrap_or(Route::Recorded);
         target.put_by = self.caller.filter(|_| view.has(Feature::DenyEverywhere));
         let is_guest = self.caller.is_some_and(|caller| Some(caller) != self.arn.account());
@@ -260,7 +258,7 @@ impl Handlers {
         let (permit, PutTargetsInput { rule, bus, targets, mut failed, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         let are_built_in = targets.iter().all(|GivenTarget { target, .. }| {
-            route::resolve(&view, permit.account(), &target.arn, None, false) == Some(Route::Local)
+            route::resolve(&view, permit.account(), &target.arn, None) == Some(Route::Local)
                 && kinds::of(target).is_none_or(|kind| kind.is_built_in())
         });
         // Their destination, connection or link may just have been created through another node.
@@ -278,7 +276,6 @@ impl Handlers {
             location: RuleLocation { cluster: &cluster.scope, account: arn.account(), bus },
             stored: found.map(|rule| &**rule),
             caller: Some(permit.caller_account()),
-            is_emulator: self.services.recorder.is_some(),
             now,
         };
         let targets = to.admit_all(targets, &mut failed);

@@ -3,14 +3,17 @@
 use bascule_api::status::Refusal;
 use bascule_api::time::{millis, timestamp};
 use bascule_api::v1::{self, ActionAfterCompletion, FlexibleTimeWindowMode, ScheduleState, ScheduleTarget};
+use bascule_handlers::message_attributes;
 use bascule_ingress::errors;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
 use bascule_model::limits::{DESCRIPTION_LIMIT_CHARS, SCHEDULE_INPUT_LIMIT_BYTES};
+use bascule_model::schedule::TOPIC_MEMBER_PREFIX;
 use bascule_model::schedule::timetable::{Timetable, Timing, WINDOW_LIMIT_MINUTES};
 use bascule_model::time::Millis;
 use bascule_permissions::universal_targets;
 use bascule_statemachine::codec::control::schedules::ScheduleSpec;
+use bascule_statemachine::codec::payload::MessageAttribute;
 
 const UTC: &str = "UTC";
 
@@ -54,11 +57,18 @@ pub(super) fn from_api(
         let reason = format!("it may have at most {SCHEDULE_INPUT_LIMIT_BYTES} bytes");
         return Err(errors::field("Target.Input", reason, &target.input.len().to_string()));
     }
-    let ordinary = universal_targets::translate(target, scope).map_err(errors::fault)?;
-    if ordinary.is_some() {
+    let mut ordinary = target.clone();
+    if let Some(universal) = universal_targets::translate(target, scope).map_err(errors::fault)? {
         (spec.universal_arn, spec.universal_input) = (target.arn.clone(), target.input.clone());
+        spec.attributes = message_attributes::from_api(universal.attributes)?;
+        spec.attributes.extend(universal.topic_members.into_iter().map(|(name, value)| MessageAttribute {
+            name: format!("{TOPIC_MEMBER_PREFIX}{name}"),
+            data_type: "String".to_owned(),
+            value: value.into(),
+        }));
+        ordinary = universal.target;
     }
-    let shared = split_target(ordinary.unwrap_or_else(|| target.clone()), &mut spec)?;
+    let shared = split_target(ordinary, &mut spec)?;
     Ok((spec, shared))
 }
 

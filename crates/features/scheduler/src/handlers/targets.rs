@@ -36,9 +36,8 @@ pub(crate) fn resolve(
         return Err(errors::field("Target.RoleArn", "a schedule needs a role to invoke its target", ""));
     }
     let stored = old.and_then(|old| target_of(old.target.as_ref()?).ok());
-    let is_emulator = services.recorder.is_some();
     let is_response = kinds::of_arn(&target.arn, Route::Local).is_some_and(|it| it.label() == ResponseAction::LABEL);
-    if is_response || route::resolve(view, account, &target.arn, stored.as_ref(), is_emulator) == Some(Route::Region) {
+    if is_response || route::resolve(view, account, &target.arn, stored.as_ref()) == Some(Route::Region) {
         let reason = "only a rule can have a response or a bus in a linked region as its target; send the schedule's \
                       event to a bus of this region, and add a rule there";
         return Err(errors::field("Target.Arn", reason, &arn));
@@ -61,7 +60,7 @@ pub(crate) fn resolve(
     // Schedules with the same values share a lane, whether they gave them or left them to the defaults.
     target.retry = target.retry.with_given((false, false));
     let location = RuleLocation { cluster: scope, account: Some(account), bus: "" };
-    let sender = TargetRule { view, arn: group, location, stored: None, caller: None, is_emulator, now };
+    let sender = TargetRule { view, arn: group, location, stored: None, caller: None, now };
     // Unlike a rule, a schedule can have a retry policy for a bus.
     let target = sender.admit(GivenTarget { target, has_retry_policy: false, ordered: None }, stored.as_ref())?;
     spec.target = Some(forms::to_stored(&target));

@@ -21,8 +21,8 @@ use bascule_permissions::resources::{Needs, Permission, Reference};
 use bascule_routing::validation::deleted_schema;
 use bascule_statemachine::codec::control::schemas::SCHEMA_KIND;
 use bascule_statemachine::control::archive::BUS_KIND;
-use bascule_statemachine::control::validator::ANY;
 use bascule_statemachine::level::resources::{ResourceLevels, VALIDATOR};
+use bascule_view::validators::spec::ANY;
 use bascule_view::{Resource, SchemaVersion, View};
 
 use crate::Handlers;
@@ -141,7 +141,7 @@ mod tests {
     use bascule_api::fields;
     use bascule_api::reasons::Reason;
     use bascule_routing::validation::REJECTED;
-    use bascule_statemachine::control::validator::{Mode, ValidatorSpec};
+    use bascule_view::validators::spec::{Mode, ValidatorSpec};
 
     use super::*;
 
@@ -155,13 +155,15 @@ mod tests {
             (ValidationMode::Quarantine, Mode::Quarantine),
         ] {
             let (source, detail_type) = ("s".to_owned(), "t".to_owned());
-            let spec = ValidatorSpec { source, detail_type, schema_version: 7, mode: mode.into() };
+            let spec =
+                ValidatorSpec { source, detail_type, schema_version: 7, mode: mode.into(), enforce_formats: true };
             let ValidatorSpec { source, detail_type, schema_version, .. } = spec.clone();
             let request = CreateValidatorRequest {
                 source,
                 detail_type,
                 schema_version,
                 mode: given.into(),
+                enforce_formats: true,
                 ..Default::default()
             };
             assert_eq!(ValidatorSpec::read(&fields::encode(&request)), Some(spec));

@@ -142,7 +142,9 @@ fn describe(failure: &Failure) -> String {
         Failure::Forbidden(_) | Failure::PrivateAddress(_) => {
             "the host has a link-local, metadata, multicast or reserved address; choose another endpoint".to_owned()
         }
-        Failure::PlaintextForbidden => "the host has a public address, so the endpoint must use `https://`".to_owned(),
+        Failure::PlaintextForbidden | Failure::HttpForbidden => {
+            "the host has a public address, so the endpoint must use `https://`".to_owned()
+        }
         Failure::Connection(why) => {
             format!("{why}; check that the collector runs, and serves the protocol on this port")
         }

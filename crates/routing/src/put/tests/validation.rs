@@ -6,9 +6,9 @@ use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::ResourceKey;
 use bascule_statemachine::codec::control::rows::{Reference, ResourceRow, ResourceVersionRow};
 use bascule_statemachine::control::state::{Effect, Row};
-use bascule_statemachine::control::validator::ValidatorSpec;
 use bascule_statemachine::limits::QUARANTINE_LIMIT_ROWS;
 use bascule_view::SchemaVersion;
+use bascule_view::validators::spec::ValidatorSpec;
 
 use super::*;
 
@@ -45,7 +45,14 @@ impl Fixture {
         references.extend(version.map(|_| reference("schema", "shop/Order", SCHEMA)));
         let (source, detail_type, schema_version) = (source.to_owned(), detail_type.to_owned(), version.unwrap_or(0));
         // A stored request has no version byte.
-        let spec = codec::encode(&ValidatorSpec { source, detail_type, schema_version, mode: mode.into() }).slice(1..);
+        let spec = codec::encode(&ValidatorSpec {
+            source,
+            detail_type,
+            schema_version,
+            mode: mode.into(),
+            enforce_formats: false,
+        })
+        .slice(1..);
         let (kind, name) = ("validator".to_owned(), format!("v{uid}"));
         let row = ResourceRow { uid, account: ACCOUNT, kind, name, spec, references, ..ResourceRow::default() };
         self.upsert(Row::Resource(row));

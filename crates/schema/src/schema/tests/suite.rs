@@ -44,7 +44,8 @@ fn check(format: Format, folder: &str, dialect: Option<&str>, expected_cases: us
 
 /// Runs the cases of one schema, and again with its `document`, which must mean the same without the remotes.
 fn run(format: Format, group: &Value, suite: &Path) -> Vec<String> {
-    let both = Schema::compile_with(format, &group["schema"].to_string(), Remotes(suite.join("remotes")))
+    let both = crate::schema::read(format, &group["schema"].to_string(), Remotes(suite.join("remotes")))
+        .and_then(Schema::of)
         .and_then(|schema| Ok([Schema::compile(format, &schema.document().to_string())?, schema]));
     let both = match both {
         Ok(both) => both,

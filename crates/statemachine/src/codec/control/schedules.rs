@@ -76,6 +76,9 @@ pub struct ScheduleSpec {
     /// The input of a universal target as it was given.
     #[prost(string, tag = "17")]
     pub universal_input: String,
+    /// The attributes of the message that a universal target sends.
+    #[prost(message, repeated, tag = "18")]
+    pub attributes: Vec<crate::codec::payload::MessageAttribute>,
     /// Its lane and its next run. Only apply sets it.
     #[prost(message, optional, tag = "30")]
     pub progress: Option<super::schedule_runs::Progress>,

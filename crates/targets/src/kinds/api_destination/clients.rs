@@ -6,12 +6,14 @@ use parking_lot::Mutex;
 
 use bascule_egress::Http;
 use bascule_model::connection::Connection;
+use bascule_model::destination::PLAIN_HTTP;
 use bascule_model::name::AccountId;
 use bascule_model::shares;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_view::View;
 
+use crate::code::DeadLetterCode;
 use crate::kind::TargetPorts;
 use crate::limits::SINKS_LIMIT_COUNT;
 use crate::outcome::AttemptOutcome;
@@ -36,9 +38,15 @@ impl Clients {
         ports: &TargetPorts,
         stored: &bascule_view::Connection,
         connection: &Connection,
+        endpoint: &str,
     ) -> Result<Http, AttemptOutcome> {
         if connection.tls.is_empty() {
-            return Ok(ports.http.for_account(stored.account));
+            return Ok(ports.http_for(endpoint, stored.account));
+        }
+        if endpoint.starts_with(PLAIN_HTTP) {
+            let name = &connection.name;
+            let message = format!("connection `{name}` has TLS settings, so the endpoint must begin with `https://`");
+            return Err(AttemptOutcome::failed(DeadLetterCode::ConnectionFailure, message));
         }
         let (key, mut clients) = ((stored.uid, stored.changed_at), self.0.lock());
         let now = ports.clock.boot();

@@ -128,6 +128,9 @@ impl Handlers {
             policies::check_connection_policy(arn.to_string(), policy)?;
         }
         let Some(login) = &change.login else { return Ok(()) };
+        if let Auth::Oauth { endpoint, .. } = &login.auth {
+            crate::handlers::check_plain_http(&self.services, view, account, ("AuthorizationEndpoint", endpoint))?;
+        }
         logins::check_certificates(&login.tls, &self.services.clock)?;
         if matches!(login.auth, Auth::Aws(AwsAccess { credentials: AwsCredentials::Node, .. }))
             && !self.services.lend_aws_credentials.contains(&account)

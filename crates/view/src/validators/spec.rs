@@ -1,9 +1,11 @@
-//! What the control state and the view need to know about validators, which are otherwise generic resources.
+//! What the view needs to know about validators, which are otherwise generic resources.
 
 use prost::{Enumeration, Message};
 
+use bascule_statemachine::level::resources::VALIDATOR;
+
 /// The kind of validators, as in their ARN.
-pub const KIND: &str = "validator";
+pub const KIND: &str = VALIDATOR.kind;
 
 /// The source or detail type of a validator that applies to any.
 pub const ANY: &str = "*";
@@ -39,6 +41,9 @@ pub struct ValidatorSpec {
     /// Its mode.
     #[prost(enumeration = "Mode", tag = "8")]
     pub mode: i32,
+    /// Whether `format` is checked.
+    #[prost(bool, tag = "9")]
+    pub enforce_formats: bool,
 }
 
 impl ValidatorSpec {
