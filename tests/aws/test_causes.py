@@ -122,16 +122,18 @@ def test_a_self_signed_certificate_is_trusted_only_if_it_was_given(daemon, bus, 
 
 def test_a_failed_connection_has_its_cause(daemon, bus, tmp_path):
     own = self_signed(tmp_path / "own.pem")
-    with webhook() as (plain, requests), webhook(certificate=own) as (secure, _), socket.socket() as closed:
+    with webhook() as (plain, _), webhook(certificate=own) as (secure, _), socket.socket() as closed:
         closed.bind(("127.0.0.1", 0))
-        for url, login, expected in [
-            (f"http://127.0.0.1:{closed.getsockname()[1]}/", [], "nothing listens on that port"),
-            (secure.replace("https", "http"), [], "closed the connection"),
-            (plain, ["--no-login", "--tls-ca-file", own], "has TLS settings"),
+        for url, expected in [
+            (f"http://127.0.0.1:{closed.getsockname()[1]}/", "nothing listens on that port"),
+            (secure.replace("https", "http"), "closed the connection"),
         ]:
-            hook(daemon, bus, url, *login)
+            hook(daemon, bus, url)
             assert expected in explained(daemon, bus)["Summary"]
-        assert not requests
+        with pytest.raises(AssertionError, match="has TLS settings"):
+            hook(daemon, bus, plain, "--no-login", "--tls-ca-file", own)
+        with pytest.raises(AssertionError, match="which has no TLS"):
+            daemon.bascule("connection", "update", hook(daemon, bus, plain), "--no-login", "--tls-ca-file", own)
 
 
 def test_events_are_found_by_a_field_with_the_right_to_read_them(daemon, events, bus):

@@ -58,6 +58,8 @@ def test_only_the_emulator_serves_plain_http(daemon, emulator):
     assert emulator.client("sqs").get_queue_url(QueueName="q")["QueueUrl"].startswith(emulator.endpoint)
     from_a_page = {"X-Amz-Target": "AmazonSQS.ListQueues", "Origin": "https://example.com"}
     assert emulator.post("sqs", b"{}", from_a_page).status == 403
+    for host, status in [("page.example.com", 403), ("localhost", 200)]:
+        assert emulator.send(b"", {"Host": host, "Accept-Language": "en"}, "/_bascule/recorded", "GET").status == status
     with pytest.raises(BotoCoreError):
         client(daemon, "sqs").list_queues()
     assert daemon.send(b"", {}, "/_bascule/health", "GET").status == 403
@@ -128,7 +130,7 @@ def test_a_role_that_exists_needs_its_rights_and_a_made_up_policy_gives_them(iam
 
 
 def test_events_of_aws_reach_a_plain_webhook_with_a_plain_oauth_server(events, emulator):
-    own, token = client(emulator, "events"), json.dumps({"access_token": "granted"})
+    own, token = client(emulator, "events", "eu-west-1"), json.dumps({"access_token": "granted"})
     with webhook(lambda _: (200, {}, token)) as (url, requests):
         oauth = {"ClientParameters": {"ClientID": "a", "ClientSecret": "b"}, "HttpMethod": "POST"}
         login = {"OAuthParameters": oauth | {"AuthorizationEndpoint": f"{url}/token"}}
@@ -168,5 +170,6 @@ def test_queues_share_a_policy_whose_statements_hold_for_their_own_queue(daemon,
     daemon.client("sqs", user).purge_queue(QueueUrl=first.url)
     with refused("AccessDenied"):
         daemon.client("sqs", user).purge_queue(QueueUrl=second.url)
-    with refused("InvalidAttributeValue", "this queue"):
-        sqs.set_queue_attributes(QueueUrl=second.url, Attributes={"Policy": policy(purge)})
+    for mistyped in (policy(purge), policy(send | {"Resource": second.arn}, purge | {"Effect": "Deny"})):
+        with refused("InvalidAttributeValue", "this queue"):
+            sqs.set_queue_attributes(QueueUrl=second.url, Attributes={"Policy": mistyped})

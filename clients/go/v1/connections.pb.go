@@ -583,7 +583,7 @@ func (x *BasicAuthorization) GetPassword() *Secret {
 // OAuth 2.0 client credentials.
 type OAuthClientCredentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// HTTPS URL of the token endpoint, 1 to 2,048 characters. Required.
+	// URL of the token endpoint, 1 to 2,048 characters; HTTPS unless `delivery.allow_http` has its address. Required.
 	AuthorizationEndpoint string `protobuf:"bytes,1,opt,name=authorization_endpoint,json=authorizationEndpoint,proto3" json:"authorization_endpoint,omitempty"`
 	// POST, GET or PUT. Required.
 	HttpMethod HttpMethod `protobuf:"varint,2,opt,name=http_method,json=httpMethod,proto3,enum=bascule.v1.HttpMethod" json:"http_method,omitempty"`

@@ -12,6 +12,8 @@ pub(crate) mod reset;
 use std::sync::Arc;
 use std::time::Duration;
 
+use http::header::{ACCEPT_LANGUAGE, ORIGIN};
+
 use bascule_api::iam::v1::{CreateAccountRequest, DescribeAccountRequest};
 use bascule_api::status::Refusal;
 use bascule_ingress::signed::{SignedApi, SignedCaller, invalid_credentials};
@@ -21,6 +23,7 @@ use bascule_model::name::AccountId;
 
 use crate::dev::region::EmulatorRegion;
 use crate::limits::CALL_LIMIT_MS;
+use crate::service::Request;
 use crate::sigv4::Signature;
 
 /// Where the emulator says whether it is ready, for callers that reach only its published port.
@@ -88,4 +91,13 @@ impl DevAccess {
         }
         api.impersonate_role(client, account, ACCOUNT_ROLE)
     }
+}
+
+/// A page's requests have `Origin`, except for its own host, whose name its author can point at the emulator. Then they
+/// still have `Accept-Language`, which SDKs do not send.
+pub(crate) fn may_be_from_web_page(request: &Request) -> bool {
+    let host = request.header("host").unwrap_or_default();
+    let name = host.split(':').next().unwrap_or_default();
+    let is_nobodys = host.starts_with('[') || !name.contains('.') || name.parse::<std::net::Ipv4Addr>().is_ok();
+    request.headers.contains_key(ORIGIN) || (!is_nobodys && request.headers.contains_key(ACCEPT_LANGUAGE))
 }

@@ -20,7 +20,7 @@ use bascule_model::name::AccountId;
 use bascule_view::store::ViewStore;
 
 use crate::EndpointOptions;
-use crate::dev::{DevAccess, HEALTH_PATH, recorded, reset};
+use crate::dev::{DevAccess, HEALTH_PATH, may_be_from_web_page, recorded, reset};
 use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
 use crate::memory::{MemoryBudget, Owner, Reservation};
@@ -244,6 +244,9 @@ impl Endpoint {
             return Err(AwsError::new(405, "MethodNotAllowed", "The HTTP method is not supported. Use POST."));
         }
         let base_url = base_url(client, request)?;
+        if self.dev.as_ref().is_some_and(|dev| dev.emulator.is_some()) && may_be_from_web_page(request) {
+            return Err(AwsError::new(403, "AccessDenied", "The emulator takes no requests from web pages."));
+        }
         if request.path == reset::PATH {
             let result = Box::pin(reset::handle(self.dev.as_ref(), &self.api, client, request)).await?;
             return Ok((None, Ok(result)));
@@ -253,7 +256,7 @@ impl Endpoint {
             return Ok((None, Ok(respond("application/json", "{}\n"))));
         }
         if request.path == recorded::PATH {
-            return Ok((None, Ok(recorded::handle(&self.api, request)?)));
+            return Ok((None, Ok(recorded::handle(&self.api)?)));
         }
         if let Some(params) = WebIdentities::parameters(request) {
             let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
@@ -299,9 +302,6 @@ impl Endpoint {
         let service = AwsService::signed(request, signature.service)?;
         let Signature { key_id, session_token, .. } = signature;
         if let Some((dev, region)) = self.dev.as_ref().and_then(|dev| Some((dev, dev.emulator.as_ref()?))) {
-            if request.headers.contains_key(ORIGIN) {
-                return Err(AwsError::new(403, "AccessDenied", "The emulator takes no requests from web pages."));
-            }
             if !signature.is_for_global_service() {
                 Box::pin(region.follow(&self.views, signature.region)).await?;
             }

@@ -215,7 +215,7 @@ pub enum Noun {
     /// Manage webhook sources, the URLs at which senders put signed events.
     #[command(subcommand)]
     Webhook(webhook::Verb),
-    /// Manage API destinations, the HTTPS endpoints used as targets.
+    /// Manage API destinations, the webhooks used as targets.
     #[command(subcommand)]
     Destination(destination::Verb),
     /// Manage the Kafka, NATS, RabbitMQ and gRPC services used as targets.

@@ -88,6 +88,8 @@ fn of_socket(error: &io::Error) -> Option<&'static str> {
             "this node has no free port, or no address of that IP version"
         }
         ErrorKind::PermissionDenied => "a firewall on this node forbids it",
+        // EMFILE and ENFILE have no kind of their own.
+        _ if matches!(error.raw_os_error(), Some(23 | 24)) => "this node has too many open files. Raise its limit",
         _ => return None,
     })
 }

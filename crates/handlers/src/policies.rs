@@ -190,8 +190,12 @@ impl PolicyResource {
             for (at, action) in texts(&path, "Action", &statement) {
                 self.check_action(&action).map_err(|why| errors::policy_value("Policy", &at, &action, why))?;
             }
-            for (at, resource) in texts(&path, "Resource", &statement) {
-                if is_shared && is_queue(&resource) {
+            let resources = texts(&path, "Resource", &statement);
+            // A mistyped name must not turn a `Deny` off.
+            let may_name_others = is_shared
+                && (statement["Effect"] == "Allow" || resources.iter().any(|it| self.check_resource(&it.1).is_ok()));
+            for (at, resource) in resources {
+                if may_name_others && is_queue(&resource) {
                     continue;
                 }
                 self.check_resource(&resource).map_err(|why| errors::policy_value("Policy", &at, &resource, why))?;

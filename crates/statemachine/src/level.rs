@@ -186,6 +186,8 @@ pub enum Feature {
     ShrinkBelowThree,
     /// Tags on queues and policies.
     Tags,
+    /// Apply leaves the check of an API destination's region to the proposer, because the emulator changes its own.
+    TargetRegionInProposer,
     /// Paused targets, resent events, and circuit breakers in a target's status.
     TargetControls,
     /// A resume or a successful test makes waiting retries due, and leaders say since when they know a target's attempts.
@@ -278,7 +280,7 @@ impl Feature {
             Self::Ordering | Self::PatternSearch | Self::PlainHttp | Self::QueueAlarms | Self::ReusableRequestIds => 3,
             Self::RoleCertificates | Self::RsaRoleTokens | Self::ScheduleAttributes | Self::ScheduleSpellings => 3,
             Self::ScheduledBackups | Self::SharedBodies | Self::ShrinkBelowThree | Self::TargetRecovery => 3,
-            Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
+            Self::TargetRegionInProposer | Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -142,10 +142,10 @@ pub struct Message {
     pub attributes: Vec<MessageAttribute>,
 }
 
-/// The bytes that count towards the size of a batch.
-impl AsRef<[u8]> for Message {
-    fn as_ref(&self) -> &[u8] {
-        &self.body
+impl crate::batcher::Batched for Message {
+    fn size_bytes(&self) -> usize {
+        let attributes = self.attributes.iter().map(|it| it.name.len() + it.data_type.len() + it.value.len());
+        self.body.len() + attributes.sum::<usize>()
     }
 }
 

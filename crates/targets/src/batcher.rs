@@ -21,6 +21,12 @@ use crate::code::DeadLetterCode;
 use crate::kind::{CallLimits, MaySend};
 use crate::outcome::AttemptOutcome;
 
+/// What a batch is made of.
+pub trait Batched {
+    /// The bytes that count towards the size of a batch.
+    fn size_bytes(&self) -> usize;
+}
+
 /// A service that takes several messages in one call, and answers them together.
 pub trait BatchSink<M = Message>: Send + Sync {
     /// Makes one call, and returns one answer per message, in order. Up to `limits.concurrent` calls run at once.
@@ -90,7 +96,7 @@ impl<M> Drop for Ticket<'_, M> {
     }
 }
 
-impl<M: AsRef<[u8]>> Batcher<M> {
+impl<M: Batched> Batcher<M> {
     /// Creates a batcher whose calls go to `sink`.
     #[must_use]
     pub fn new(sink: Arc<dyn BatchSink<M>>, limits: CallLimits) -> Self {
@@ -150,12 +156,12 @@ impl<M: AsRef<[u8]>> Batcher<M> {
         let is_wanted = |waiting: &Waiting<M>| (waiting.may_send)();
         let mut waiting = self.waiting.lock();
         let Some(own) = waiting.remove(&place).filter(is_wanted) else { return Vec::new() };
-        let mut bytes = own.message.as_ref().len();
+        let mut bytes = own.message.size_bytes();
         let mut batch = vec![own];
         while batch.len() < self.limits.batch_events
             && let Some((&next, other)) = waiting.range(Place { number: 0, ..place }..).next()
         {
-            let with_next = bytes.saturating_add(other.message.as_ref().len());
+            let with_next = bytes.saturating_add(other.message.size_bytes());
             if next.half != place.half || with_next > self.limits.batch_bytes {
                 break;
             }

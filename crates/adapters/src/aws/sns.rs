@@ -3,6 +3,7 @@
 use bascule_egress::HttpResponse;
 use bascule_model::schedule::TOPIC_MEMBER_PREFIX;
 use bascule_model::target::Target;
+use bascule_targets::batcher::Batched;
 use bascule_targets::outcome::AttemptOutcome;
 
 use crate::aws::client::Endpoint;
@@ -41,8 +42,8 @@ impl Service for Topic {
 
     fn request(&self, entries: &[Entry<'_>]) -> Result<Call, AttemptOutcome> {
         let mut form = self.form("PublishBatch");
-        let has_room =
-            entries.iter().map(|it| it.text.len() + TRACE_ATTRIBUTES_BYTES).sum::<usize>() <= BATCH_LIMIT_BYTES;
+        let has_room = entries.iter().map(|it| it.message.size_bytes() + TRACE_ATTRIBUTES_BYTES).sum::<usize>()
+            <= BATCH_LIMIT_BYTES;
         for (at, entry) in entries.iter().enumerate() {
             let (mut members, mut attributes) =
                 (vec![("Id", at.to_string()), ("Message", entry.text.to_owned())], Vec::new());

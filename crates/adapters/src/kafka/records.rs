@@ -26,9 +26,9 @@ pub(super) struct Entry {
     record: Record,
 }
 
-impl AsRef<[u8]> for Entry {
-    fn as_ref(&self) -> &[u8] {
-        self.record.value.as_deref().unwrap_or_default()
+impl bascule_targets::batcher::Batched for Entry {
+    fn size_bytes(&self) -> usize {
+        self.record.value.as_deref().unwrap_or_default().len()
     }
 }
 

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use http::Method;
-use http::header::ORIGIN;
 
 use bascule_api::iam::v1 as iam;
 use bascule_api::reasons::Reason;
@@ -42,12 +41,8 @@ pub(crate) async fn handle(
             "Reset is available only in `basculed dev --emulator`.",
         ));
     };
-    if request.method != Method::POST || request.headers.contains_key(ORIGIN) {
-        return Err(AwsError::new(
-            403,
-            "AccessDenied",
-            "Reset must be a POST request that does not come from a web page.",
-        ));
+    if request.method != Method::POST {
+        return Err(AwsError::new(403, "AccessDenied", "Reset must be a POST request."));
     }
     let view = api.view()?;
     let open: Vec<_> = view.iam.accounts().filter(|account| !account.closed).map(|account| account.id).collect();

@@ -31,7 +31,7 @@ commands! {
         /// Connection that provides the credentials for requests
         #[arg(long, value_name = "ARN")]
         connection_arn: String => connection_arn,
-        /// HTTPS URL; each `*` in the path is replaced by one of the target's path parameters
+        /// URL; each `*` in the path is replaced by one of the target's path parameters
         #[arg(long, value_name = "URL")]
         endpoint: String => invocation_endpoint,
         /// HTTP method: POST, GET, HEAD, OPTIONS, PUT, PATCH or DELETE

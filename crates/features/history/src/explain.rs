@@ -209,7 +209,11 @@ impl Explainer {
         let mut reader = self.history.text_reader(&view, texts);
         for record in &mut records {
             // A provider that is down may take seconds to fail, so it is asked only once.
-            let text = if is_key_usable { self.text(&view, record).await } else { Err(NoPayload::NotKept) };
+            let text = if is_key_usable && filter.runs.is_none() {
+                self.text(&view, record).await
+            } else {
+                Err(NoPayload::NotKept)
+            };
             is_key_usable &= !matches!(text, Err(NoPayload::KeyUnavailable(_)));
             texts::read_arrival(&mut reader, record).await;
             let mut event = to_api::recent_event(record, text.ok().as_deref().and_then(EventAttributes::of));

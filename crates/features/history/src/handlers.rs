@@ -121,6 +121,9 @@ fn check_search(permit: &Authorized, request: SearchEventsRequest) -> Result<Sea
     if !schedule.is_empty() && matches!(place, Place::Bus(_)) {
         return Err(errors::field("Schedule", "it needs `schedule-group/NAME` in place of a bus", &schedule));
     }
+    if matches!(place, Place::Group(_)) && (source.is_some() || detail_type.is_some()) {
+        return Err(errors::field("Source", "a run has no source or detail type; search by schedule or pattern", ""));
+    }
     // A token is a position, and is not bound to the times: "an hour ago" is another time in each call.
     let invalid_only = request.invalid_only;
     let rest = format!("{outcomes:?} {invalid_only}{}", [&*schedule, &*pattern].join(" ").trim_end());

@@ -11,9 +11,12 @@ use super::verifier::SelfSigned;
 const NAMES_LIMIT_COUNT: usize = 3;
 const TRUST: &str = "to the connection with `--tls-ca-file`, or to the node's trusted CAs";
 
-/// Returns the cause, if this is an error of the TLS library.
+/// Returns the cause, if this is an error of TLS.
 #[must_use]
 pub fn cause_of(error: &(dyn std::error::Error + 'static)) -> Option<String> {
+    if let Some(own) = error.downcast_ref::<crate::Error>() {
+        return Some(own.to_string());
+    }
     Some(match error.downcast_ref::<rustls::Error>()? {
         rustls::Error::InvalidCertificate(why) => format!("the server's certificate {}", of_certificate(why)),
         rustls::Error::AlertReceived(alert) => of_alert(*alert).to_owned(),

@@ -145,7 +145,8 @@ fn check(ctx: &CommandContext<'_, '_>, target: &wire::Target) -> Result<Result<(
         false => ctx.get::<DestinationRow>(&named_key(Table::Destinations, account, name.as_str()))?.is_some(),
         true => ctx.get::<ResourceRow>(&resource_key(account, destination::KIND, name.as_str()))?.is_some(),
     };
-    let here = arn.region() == ctx.meta.region && arn.partition() == ctx.meta.partition;
+    let is_in_region = ctx.has(Feature::TargetRegionInProposer) || arn.region() == ctx.meta.region;
+    let here = is_in_region && arn.partition() == ctx.meta.partition;
     Ok(if here && found { Ok(()) } else { Err(Fault::not_found(Kind::Destination, target.arn.clone())) })
 }
 

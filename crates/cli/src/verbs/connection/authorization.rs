@@ -63,7 +63,7 @@ pub struct Authorization {
     /// File with the client secret, or `-` for stdin
     #[arg(long, value_name = "FILE", requires = "oauth_client_id")]
     oauth_client_secret_file: Option<PathBuf>,
-    /// HTTPS address of the token endpoint
+    /// URL of the token endpoint
     #[arg(long, value_name = "URL", requires = "oauth_client_id")]
     oauth_endpoint: Option<String>,
     /// HTTP method of the OAuth token request: POST, GET or PUT

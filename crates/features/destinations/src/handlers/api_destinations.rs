@@ -15,6 +15,7 @@ use bascule_model::destination;
 use bascule_model::limits::{DESTINATION_RATE_DEFAULT_PER_SECOND, Quotas};
 use bascule_model::name::{AccountId, DestinationName};
 use bascule_model::time::Millis;
+use bascule_routing::credentials;
 use bascule_statemachine::level::resources::{API_DESTINATION, ResourceLevels};
 use bascule_view::{Resource, View};
 
@@ -62,7 +63,21 @@ impl ResourceDefinition for ApiDestinations {
         // The operator may have removed the range since, which must not prevent other changes.
         let update: UpdateApiDestinationRequest = draft.request.converted();
         let endpoint = update.invocation_endpoint.unwrap_or_default();
-        super::check_plain_http(draft.services, draft.view, draft.permit.account(), ("InvocationEndpoint", &endpoint))
+        let (view, account) = (draft.view, draft.permit.account());
+        super::check_plain_http(draft.services, view, account, ("InvocationEndpoint", &endpoint))?;
+        let name = draft.resource.connection_arn.split('/').nth(1).unwrap_or_default();
+        // If its key is unavailable now, this is found at delivery.
+        if let Some(stored) = view.connection(account, name)
+            && draft.resource.invocation_endpoint.starts_with(destination::PLAIN_HTTP)
+            && credentials::open(&draft.services.crypto, view, stored).await.is_ok_and(|it| !it.tls.is_empty())
+        {
+            return Err(errors::field(
+                "ConnectionArn",
+                "it has TLS settings, so the endpoint must begin with `https://`",
+                name,
+            ));
+        }
+        Ok(())
     }
 
     fn limit(quotas: &Quotas) -> u32 {

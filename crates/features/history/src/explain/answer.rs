@@ -84,11 +84,16 @@ pub(super) fn answer(facts: &Facts) -> ExplainEventResponse {
     match content {
         _ if records.is_empty() => {}
         Ok(_) if query.shows_content => {}
-        Ok(_) => notes.push("The event and its values are withheld: they need `bascule:GetEvent` on the bus.".into()),
+        Ok(_) => {
+            let owner = if group.is_empty() { "bus" } else { "group" };
+            notes.push(format!("The event and its values are withheld: they need `bascule:GetEvent` on the {owner}."));
+        }
         Err(why) => notes.push(format!("The event cannot be shown or compared with rules: {why}.")),
     }
     let text = content.as_deref().unwrap_or_default();
-    let (source, detail_type) = EventAttributes::of(text).map(|it| (it.source, it.detail_type)).unwrap_or_default();
+    // The text of a run is its input, which has no envelope.
+    let about = EventAttributes::of(text).filter(|_| group.is_empty());
+    let (source, detail_type) = about.map(|it| (it.source, it.detail_type)).unwrap_or_default();
     let arrivals = arrivals(facts, deliveries, &mut notes);
     ExplainEventResponse {
         event_id: id,

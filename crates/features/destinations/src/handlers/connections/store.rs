@@ -142,6 +142,9 @@ impl Handlers {
             return Err(errors::field("NodeCredentials", reason, "true"));
         }
         let stored = view.connection(account, change.name.as_str()).filter(|_| !change.is_new);
+        stored
+            .filter(|_| !login.tls.is_empty())
+            .map_or(Ok(()), |it| users::check_tls(view, it).map_err(errors::fault))?;
         stored.map_or(Ok(()), |stored| users::check_login(view, stored, &login.auth).map_err(errors::fault))
     }
 }

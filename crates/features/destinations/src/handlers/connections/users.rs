@@ -1,10 +1,14 @@
 //! Refuses changes of a connection that would redirect or break the targets that use it.
 
+use bascule_api::fields;
+use bascule_api::v1::CreateApiDestinationRequest;
 use bascule_handlers::resources::references::{describe_unfit, fits};
 use bascule_model::connection::{self, Auth};
+use bascule_model::destination::PLAIN_HTTP;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::target::Route;
 use bascule_permissions::connection_users::{User, targets};
+use bascule_statemachine::level::resources::API_DESTINATION;
 use bascule_view::{Connection, View};
 
 /// Fails if a destination or a target uses the connection.
@@ -39,6 +43,15 @@ pub(super) fn check_login(view: &View, stored: &Connection, new: &Auth) -> Resul
     let advice =
         format!("the new settings do not reach `{}`. Remove the target, or create another connection", user.target.arn);
     Err(used_by(stored, &user, &advice))
+}
+
+/// Fails if a destination would not apply TLS settings of the connection.
+pub(super) fn check_tls(view: &View, stored: &Connection) -> Result<(), Fault> {
+    let is_plain = |it: &CreateApiDestinationRequest| it.invocation_endpoint.starts_with(PLAIN_HTTP);
+    let mut users = view.users_of(stored.account, stored.uid).filter(|user| user.kind == API_DESTINATION.kind);
+    let Some(user) = users.find(|user| fields::decode(&user.spec).is_ok_and(|it| is_plain(&it))) else { return Ok(()) };
+    let reason = format!("is used by destination `{}`, which has no TLS: first give it an `https://` URL", user.name);
+    Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason))
 }
 
 fn used_by(stored: &Connection, User { bus, rule, target, schedule_group, .. }: &User<'_>, advice: &str) -> Fault {
