@@ -215,31 +215,12 @@ impl Feature {
         match self {
             Self::Base => 0,
             // Release 0.2.0.
-            Self::Archives
-            | Self::AuditAnchors
-            | Self::AuditRecords
-            | Self::Backups
-            | Self::BuiltinAmazonPolicies
-            | Self::ConnectionUseCheck
-            | Self::DirectSends
-            | Self::EncryptionKeys
-            | Self::ExtendedCron
-            | Self::GenericResources
-            | Self::LastAttempts
-            | Self::Levels
-            | Self::OidcProviders
-            | Self::OpenTargetArns
-            | Self::PublicAccessBlock
-            | Self::QueueSettings
-            | Self::ReceiptTimes
-            | Self::Redrive
-            | Self::Replays
-            | Self::Revocations
-            | Self::Rotation
-            | Self::RuleCreators
-            | Self::SegmentLog
-            | Self::ShortArns
-            | Self::Tags => 1,
+            Self::Archives | Self::AuditAnchors | Self::AuditRecords | Self::Backups => 1,
+            Self::BuiltinAmazonPolicies | Self::ConnectionUseCheck | Self::DirectSends | Self::EncryptionKeys => 1,
+            Self::ExtendedCron | Self::GenericResources | Self::LastAttempts | Self::Levels => 1,
+            Self::OidcProviders | Self::OpenTargetArns | Self::PublicAccessBlock | Self::QueueSettings => 1,
+            Self::ReceiptTimes | Self::Redrive | Self::Replays | Self::Revocations | Self::Rotation => 1,
+            Self::RuleCreators | Self::SegmentLog | Self::ShortArns | Self::Tags => 1,
             // Release 0.3.0.
             Self::Alarms
             | Self::ArchiveGaps
