@@ -5,7 +5,7 @@
 //! Never: quotes a secret in an error.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
@@ -16,6 +16,7 @@ use crate::error::Error;
 use crate::inputs::location::{Content, ReadDocument};
 use crate::limits::{DOCUMENT_MAX_BYTES, KEY_FILE_OPEN_MODE_BITS, POLICY_MAX_BYTES, SECRET_MAX_BYTES};
 
+pub mod argument;
 mod encoding;
 pub mod events;
 pub mod invisible;
@@ -40,18 +41,11 @@ pub fn expand_home(path: impl AsRef<Path>) -> PathBuf {
     }
 }
 
-/// Returns the path if the argument refers to a file: `@FILE`, `-`, or the AWS CLI's `file://FILE`.
-fn file_argument(value: &str) -> Option<&Path> {
-    // A `file://` value that contains a `<placeholder>` is an input template, not a path.
-    let url = value.strip_prefix("file://").filter(|path| !path.contains('<'));
-    value.strip_prefix('@').or(url).or((value == STDIN).then_some(value)).map(Path::new)
-}
-
 /// The file that a path argument means.
 pub fn resolve(path: &Path) -> PathBuf {
     match path.is_file() {
         true => path.to_owned(),
-        false => expand_home(path.to_str().and_then(file_argument).unwrap_or(path)),
+        false => expand_home(path.to_str().and_then(argument::marked_file).unwrap_or(path)),
     }
 }
 
@@ -157,7 +151,24 @@ impl Inputs {
         self.documents.push(ReadDocument { content, path: path.to_owned(), text: text.to_owned() });
     }
 
-    /// Lines of a file, or of stdin for `-`.
+    /// Like [`Self::lines`], for a document, which can also be given as JSON in place of the path.
+    ///
+    /// # Errors
+    /// Fails like [`Self::lines`].
+    pub fn document_lines(&mut self, flag: &'static str, path: &Path) -> Result<LineInput, Error> {
+        let Some(text) = argument::inline(path) else { return self.lines(flag, path) };
+        Ok(LineInput { from: Box::new(Cursor::new(text.to_owned())), size_bytes: Some(text.len() as u64) })
+    }
+
+    /// Like [`Self::read_text`], for a document, which can also be given as JSON in place of the path.
+    ///
+    /// # Errors
+    /// Fails like [`Self::read_text`].
+    pub fn document_text(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
+        argument::inline(path).map_or_else(|| self.read_text(flag, path), |text| Ok(text.to_owned()))
+    }
+
+    /// Lines of a file, or of stdin for `-`. The argument is never the content, so this is safe for secrets.
     ///
     /// # Errors
     /// Fails with [`Error::Unreadable`] or [`Error::StdinTwice`].
@@ -183,13 +194,27 @@ impl Inputs {
         Ok(LineInput { from: Box::new(BufReader::new(file)), size_bytes })
     }
 
-    /// Reads a document argument: a literal value, `@FILE`, or `-` for stdin.
+    /// Reads a document argument: JSON, a path, `@FILE`, `file://FILE`, or `-` for stdin.
     ///
     /// # Errors
     /// Fails if the input is unreadable, too large or not text. Also fails if a file is empty: an empty value removes a
     /// setting, but such a file is more likely the output of a command that failed.
     pub fn document(&mut self, flag: &'static str, value: &str) -> Result<String, Error> {
-        let Some(path) = file_argument(value) else { return Ok(value.to_owned()) };
+        match argument::document_file(value) {
+            Some(path) => self.named_file(flag, path),
+            None => Ok(argument::without_mark(value).to_owned()),
+        }
+    }
+
+    /// Like [`Self::document`], for a flag that takes any text. A plain path is that text, whatever files exist.
+    ///
+    /// # Errors
+    /// Fails like [`Self::document`].
+    pub fn free_text(&mut self, flag: &'static str, value: &str) -> Result<String, Error> {
+        argument::marked_file(value).map_or_else(|| Ok(value.to_owned()), |path| self.named_file(flag, path))
+    }
+
+    fn named_file(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
         let (text, content) = (self.read_text(flag, path)?, Content::of_flag(flag));
         if text.is_empty() || (content.is_some() && text.trim().is_empty()) {
             let problem = format!("`{}` is empty; check the file, or the command that writes it", path.display());
@@ -217,14 +242,14 @@ impl Inputs {
         single_line(self.secret(flag, path)?, path.display())
     }
 
-    /// Reads a policy document from a file, or from stdin for `-`.
+    /// Reads a policy: JSON, a file, or stdin for `-`.
     ///
     /// # Errors
     /// Fails if the input is unreadable, too large or not text.
     pub fn policy(&mut self, flag: &'static str, path: &Path) -> Result<String, Error> {
-        let what = "policy document";
-        let bytes = read_limited(what, path, self.lines(flag, path)?.from, POLICY_MAX_BYTES)?;
-        utf8(what, path, bytes).inspect(|text| self.remember(Content::Policy, path, text))
+        let (what, name) = ("policy document", argument::name(path));
+        let bytes = read_limited(what, name, self.document_lines(flag, path)?.from, POLICY_MAX_BYTES)?;
+        utf8(what, name, bytes).inspect(|text| self.remember(Content::Policy, name, text))
     }
 
     /// The whole text of a file, or of stdin for `-`.
@@ -287,8 +312,6 @@ pub fn line(from: &mut dyn BufRead, max_bytes: u64) -> io::Result<Option<Vec<u8>
 
 #[cfg(test)]
 mod tests {
-    use std::io::Cursor;
-
     use super::*;
 
     fn inputs(stdin: &[u8]) -> Inputs {

@@ -249,7 +249,7 @@ impl TargetDocument {
 /// Fails if the file is unreadable or invalid. Errors give the line but never quote a value.
 pub fn read(inputs: &mut Inputs, path: &Path) -> Result<Vec<Target>, Error> {
     let form = r#"give a list of targets in JSON or YAML, such as [{"Id":"a","Arn":"arn:..."}]"#;
-    parse(&inputs.read_text("--file", path)?).map_err(|problem| problem.in_file(path, form))
+    parse(&inputs.document_text("--file", path)?).map_err(|problem| problem.in_file(path, form))
 }
 
 fn parse(text: &str) -> Result<Vec<Target>, Problem> {

@@ -17,9 +17,8 @@ pub fn error_position(text: &str) -> Option<String> {
 pub fn locate(error: Error, argument: &str, text: &str) -> Error {
     let is_invalid = matches!(error, Error::Pattern { .. }) || error.reason() == Some(Reason::EventPatternInvalid);
     let Some(position) = error_position(text).filter(|_| is_invalid) else { return error };
-    let location = match super::file_argument(argument) {
+    let location = match super::argument::document_file(argument) {
         Some(path) => format!("{position} of `{}`", path.display()),
-        None if text.ends_with(".json") => format!("{position} of `--pattern`; to read a file, write `@{text}`"),
         None => format!("{position} of `--pattern`"),
     };
     Error::Located { location, source: Box::new(error) }

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::context::nearest;
 use crate::error::Error;
-use crate::inputs::invisible;
+use crate::inputs::{argument, invisible};
 
 /// What is wrong, where, and what to do.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -53,6 +53,6 @@ impl Problem {
     /// Adds the file name to the problem. `form` describes a valid file and serves as the default hint.
     pub fn in_file(self, path: &Path, form: &str) -> Error {
         let hint = self.hint.unwrap_or_else(|| form.to_owned());
-        Error::Input { path: path.to_owned(), line: self.line, problem: self.text, hint }
+        Error::Input { path: argument::name(path).to_owned(), line: self.line, problem: self.text, hint }
     }
 }

@@ -55,7 +55,7 @@ commands! {
 /// The settings that can be changed.
 #[derive(Debug, Args)]
 pub struct Settings {
-    /// Keep only events that match this pattern: JSON, `@FILE`, or `-` for stdin; empty for all events
+    /// Keep only events that match this pattern: JSON, a file, or `-` for stdin; empty for all events
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Days to keep each event; 0, the default for a new archive, means forever
@@ -70,7 +70,7 @@ pub struct Settings {
     /// Name, ARN or `alias/NAME` of the encryption key for new events; empty for the key of the bus
     #[arg(long, value_name = "KEY")]
     kms_key_identifier: Option<String>,
-    /// Resource policy: JSON, `@FILE`, or `-` for stdin; empty for none
+    /// Resource policy: JSON, a file, or `-` for stdin; empty for none
     #[arg(long, value_name = "JSON")]
     policy: Option<String>,
     /// Description, at most 512 characters; empty for none

@@ -68,7 +68,7 @@ pub struct Simulate {
     /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE[,VALUE]")]
     keys: Vec<String>,
-    /// File with a draft identity policy, or `-` for stdin. The policy is evaluated as if it were attached to the
+    /// A draft identity policy: JSON, a file, or `-` for stdin. The policy is evaluated as if it were attached to the
     /// principal; may be repeated
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,

@@ -109,7 +109,7 @@ pub struct Settings {
     /// Description, at most 512 characters
     #[arg(long)]
     description: Option<String>,
-    /// The key policy as JSON or `@FILE`; empty for none
+    /// The key policy: JSON, a file, or `-` for stdin; empty for none
     #[arg(long, value_name = "JSON")]
     policy: Option<String>,
     /// How long nodes may use the key without asking its provider, 1 to 86,400 seconds; initially 300

@@ -59,7 +59,7 @@ pub struct Put {
     /// Type of the event, such as `OrderPlaced`
     #[arg(long, value_name = "TYPE", required_unless_present = "file")]
     detail_type: Option<String>,
-    /// Detail: a JSON object, `@FILE`, or `-` for stdin
+    /// Detail: a JSON object, a file, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "file")]
     detail: Option<String>,
     /// Name or ARN of the bus [default: default]
@@ -77,7 +77,7 @@ pub struct Put {
     /// A repeat with the same token is not stored again, by default for five minutes
     #[arg(long, value_name = "TOKEN", conflicts_with = "file")]
     client_token: Option<String>,
-    /// File of events, or `-` for stdin. Accepts JSON Lines, a JSON array or `{"Entries": [...]}`. Entry fields:
+    /// Events: JSON, a file, or `-` for stdin. Accepts JSON Lines, an array or `{"Entries": [...]}`. Entry fields:
     /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader, Traceparent, Tracestate, OrderingKey,
     /// ClientToken. A file is checked before anything is sent. With a pipe, publishing stops at the first unreadable
     /// entry
@@ -140,10 +140,10 @@ async fn publish(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         }
         EntrySource::File(path) => {
             if !inputs::is_stream(&path) {
-                entries::check(&path, Events::new(ctx.inputs.lines("--file", &path)?.from))?;
+                entries::check(&path, Events::new(ctx.inputs.document_lines("--file", &path)?.from))?;
             }
             let client = ctx.connector.connect().await?;
-            let lines = ctx.inputs.lines("--file", &path)?;
+            let lines = ctx.inputs.document_lines("--file", &path)?;
             let progress = match ctx.stderr_is_terminal {
                 true => PublishProgress::on_stderr(lines.size_bytes),
                 false => PublishProgress::hidden(),

@@ -114,7 +114,7 @@ pub struct Put {
     /// Type of the event, such as `LeadCreated`
     #[arg(long, value_name = "TYPE")]
     detail_type: String,
-    /// Detail: a JSON object, `@FILE`, or `-` for stdin
+    /// Detail: a JSON object, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     detail: String,
     /// Resource that the event concerns; may be repeated

@@ -34,7 +34,7 @@ pub enum Verb {
     Detector(detector::Verb),
     /// Put findings in ASFF or OCSF on the default bus; exits with 1 if any is refused
     Import {
-        /// File with JSON objects, an array of them, or `{"Findings":[…]}`; `-` for stdin
+        /// Objects, an array of them, or `{"Findings":[…]}`: JSON, a file, or `-` for stdin
         file: PathBuf,
         /// Check the findings without storing them
         #[arg(long)]
@@ -63,7 +63,7 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 
 fn read(path: &Path, inputs: &mut Inputs) -> Result<Vec<String>, Error> {
     let (what, mut bytes) = ("file", Vec::new());
-    let read = inputs.lines("FILE", path)?.from.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
+    let read = inputs.document_lines("FILE", path)?.from.take(FILE_MAX_BYTES + 1).read_to_end(&mut bytes);
     read.map_err(|source| Error::Unreadable { what, path: path.to_owned(), source })?;
     if bytes.len() as u64 > FILE_MAX_BYTES {
         return Err(Error::TooLarge { what, path: path.to_owned(), max_bytes: FILE_MAX_BYTES });

@@ -41,7 +41,7 @@ pub struct ImportAwsArgs {
     /// Value of a template parameter, an export, or a reference such as Worker.Arn; can be repeated
     #[arg(long, value_name = "NAME=VALUE")]
     parameter: Vec<String>,
-    /// Parameter file, as for `aws cloudformation deploy`
+    /// Parameters, as for `aws cloudformation deploy`: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     parameters_file: Option<PathBuf>,
     /// Value of AWS::StackName, and prefix of generated names
@@ -75,7 +75,7 @@ impl ImportAwsArgs {
         let mut parameters = BTreeMap::new();
         if let Some(path) = &self.parameters_file {
             let form = r#"write [{"ParameterKey":"Stage","ParameterValue":"prod"}] or {"Stage":"prod"}"#;
-            parameters = sources::parameters(&inputs.read_text("--parameters-file", path)?)
+            parameters = sources::parameters(&inputs.document_text("--parameters-file", path)?)
                 .map_err(|it| it.in_file(path, form))?;
         }
         for pair in &self.parameter {

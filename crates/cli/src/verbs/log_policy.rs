@@ -12,7 +12,7 @@ commands! {
     command: "log-policy",
     name: "Name, 1 to 256 printable ASCII characters without spaces",
     required: {
-        /// The policy: JSON, `@FILE`, or `-` for stdin
+        /// The policy: JSON, a file, or `-` for stdin
         #[arg(long, value_name = "JSON")]
         policy: String => policy_document = document("--policy"),
     },

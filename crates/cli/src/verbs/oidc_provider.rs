@@ -66,7 +66,7 @@ pub struct ProviderArgs {
     /// A certificate thumbprint, which is kept for tools written for AWS and never used. Can be repeated.
     #[arg(long = "thumbprint", value_name = "HEX")]
     thumbprints: Vec<String>,
-    /// The issuer's public keys: a JSON Web Key Set, or `@FILE`. Without them, nodes use OIDC discovery.
+    /// The issuer's public keys: a key set as JSON, a file, or `-` for stdin. Without them, nodes use OIDC discovery.
     #[arg(long, value_name = "JSON")]
     jwks: Option<String>,
     /// What the provider is for.

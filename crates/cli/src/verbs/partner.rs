@@ -6,7 +6,7 @@ use bascule_cli_io::inputs::{Inputs, time};
 use bascule_plan::catalog;
 
 use crate::verbs::resource::commands;
-use crate::verbs::resource::flags::{document, pairs};
+use crate::verbs::resource::flags::{document, free_text, pairs};
 
 commands! {
     kind: catalog::PARTNER,
@@ -16,7 +16,7 @@ commands! {
         /// Account that acts as the partner: 12 digits
         #[arg(long, value_name = "ID")]
         account: String => account,
-        /// Ed25519 public key as `@FILE` or `whpk_...`, or the id of one of the account's access keys; may be repeated,
+        /// Ed25519 public key as a file or `whpk_...`, or the id of one of the account's access keys; may be repeated,
         /// and replaces earlier keys
         #[arg(long = "signing-key", value_name = "KEY")]
         signing_keys: Vec<String> => signing_keys = keys("--signing-key"),
@@ -45,7 +45,9 @@ commands! {
 
 /// Refuses a private key here, so that it is not sent.
 fn keys(flag: &'static str, arguments: Vec<String>, inputs: &mut Inputs) -> Result<Vec<String>, Error> {
-    let keys = arguments.into_iter().map(|it| document(flag, it, inputs)).collect::<Result<Vec<_>, _>>()?;
+    // The id of an access key stays an id, even if a file is named after it.
+    let read = |it: String| if it.contains(['.', '/']) { document(flag, it, inputs) } else { free_text(flag, it, inputs) };
+    let keys = arguments.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
     if keys.iter().any(|key| key.contains("PRIVATE KEY") || key.starts_with("whsk_")) {
         let problem = "this is a private key; give its public key, which `openssl pkey -pubout` prints".to_owned();
         return Err(Error::Argument { flag, problem });

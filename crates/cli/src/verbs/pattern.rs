@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 
 use bascule_api::v1::{ListRulesRequest, Rule, TestEventPatternRequest};
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
@@ -48,13 +49,13 @@ pub enum Verb {
 /// A pattern and events, or an event and a bus.
 #[derive(Debug, Args)]
 pub struct Test {
-    /// Pattern: JSON, `@FILE`, or `-` for stdin
+    /// Pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "bus", conflicts_with = "bus")]
     pattern: Option<String>,
-    /// Whole event: JSON, `@FILE`, or `-`; may be repeated
+    /// Whole event: JSON, a file, or `-` for stdin; may be repeated
     #[arg(long = "event", value_name = "JSON", required_unless_present = "files")]
     events: Vec<String>,
-    /// File of events as JSON Lines or a JSON array, `-` for the standard input; may be repeated
+    /// Whole events, as lines or an array: JSON, a file, or `-` for stdin; may be repeated
     #[arg(long = "events", value_name = "FILE", conflicts_with_all = ["bus", "remote"])]
     files: Vec<PathBuf>,
     /// Test the event against all rules of this bus, given by name or ARN
@@ -93,7 +94,7 @@ fn test_locally(test: &Test, inputs: &mut Inputs) -> Result<CliOutcome, Error> {
     let mut verdicts = Vec::new();
     for (at, event) in test.events.iter().enumerate() {
         let text = inputs.document("--event", event)?;
-        let name = event.strip_prefix('@').map_or_else(|| format!("#{}", at + 1), str::to_owned);
+        let name = argument::sample_name(event, at + 1);
         verdicts.push((name, test_event(&pattern, &text)));
     }
     if let ([(_, verdict)], []) = (verdicts.as_slice(), test.files.as_slice()) {
@@ -114,7 +115,7 @@ fn lines(
     pattern: &Pattern,
     verdicts: &mut Vec<(String, PatternTestResult)>,
 ) -> Result<(), Error> {
-    let mut events = Events::new(inputs.lines("--events", path)?.from);
+    let mut events = Events::new(inputs.document_lines("--events", path)?.from);
     let form = "give JSON objects, one after another or in an array";
     while let Some(item) = events.next_item().map_err(|problem| problem.in_file(path, form))? {
         if verdicts.len() == EVENTS_TESTED_MAX_COUNT {
@@ -125,7 +126,7 @@ fn lines(
             .json()
             .map_or_else(|problem| PatternTestResult::Failed(problem.to_string()), |text| test_event(pattern, text));
         let entry = item.origin.entry.map(|number| format!("#{number}")).unwrap_or_default();
-        verdicts.push((format!("{}:{}{entry}", path.display(), item.origin.line), verdict));
+        verdicts.push((format!("{}:{}{entry}", argument::name(path).display(), item.origin.line), verdict));
     }
     Ok(())
 }

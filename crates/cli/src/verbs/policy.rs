@@ -60,7 +60,7 @@ commands! {
 pub struct Create {
     /// Name, 1 to 128 characters from `A-Za-z0-9_+=,.@-`
     name: String,
-    /// File with an identity policy, or `-` for stdin
+    /// An identity policy: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     /// Path, starting and ending with `/`; cannot be changed later [default: /]

@@ -38,7 +38,7 @@ pub struct PutPolicy {
     /// Name of the inline policy, 1 to 128 characters from `A-Za-z0-9_+=,.@-`
     #[arg(long, value_name = "NAME")]
     pub policy_name: String,
-    /// File with an identity policy, or `-` for stdin
+    /// An identity policy: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     pub document: PathBuf,
     #[command(flatten)]

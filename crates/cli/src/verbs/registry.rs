@@ -13,7 +13,7 @@ commands! {
     name: "Name, 1 to 64 characters from `.-_A-Za-z0-9`",
     required: {},
     optional: {
-        /// Resource policy, which also covers the schemas: JSON, `@FILE`, or `-` for stdin; empty for none
+        /// Resource policy, which also covers the schemas: JSON, a file, or `-` for stdin; empty for none
         #[arg(long, value_name = "JSON")]
         policy: String => policy = document("--policy"),
     },

@@ -93,7 +93,7 @@ pub struct Put {
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
     bus: String,
-    /// Event pattern: JSON, `@FILE`, or `-` for stdin
+    /// Event pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Schedule: `rate(…)` or `cron(…)`

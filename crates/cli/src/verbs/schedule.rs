@@ -18,7 +18,7 @@ use bascule_plan::catalog::schedules::SCHEDULE;
 use bascule_plan::current::generic::describe;
 
 use crate::verbs::event::search::search;
-use crate::verbs::resource::flags::{document, one_of};
+use crate::verbs::resource::flags::{free_text, one_of};
 use crate::verbs::resource::{self, set_field};
 use crate::verbs::role::least::Purpose;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, names};
@@ -231,7 +231,7 @@ fn changed(old: &Fields, args: Change, ctx: &mut CliContext) -> Result<(Fields, 
     set_field!(request, ctx, args.description, description);
     set_field!(request, ctx, args.target_arn, target.arn);
     set_field!(request, ctx, args.role_arn, target.role_arn);
-    set_field!(request, ctx, args.input, target.input = document("--input"));
+    set_field!(request, ctx, args.input, target.input = free_text("--input"));
     let target = request.target.get_or_insert_default();
     set_field!(target, ctx, args.source, event_bridge_parameters.source);
     set_field!(target, ctx, args.detail_type, event_bridge_parameters.detail_type);

@@ -58,7 +58,7 @@ commands! {
         /// The schema's language: JSON Schema Draft 4 or 2020-12, or OpenAPI 3
         #[arg(long = "type", value_name = "TYPE", ignore_case = true, value_parser = one_of(TYPES))]
         language: i32 => r#type,
-        /// The schema: JSON or YAML, `@FILE`, or `-` for stdin
+        /// The schema: JSON or YAML, a file, or `-` for stdin
         #[arg(long, value_name = "JSON")]
         content: String => content = json_or_yaml("--content"),
     },

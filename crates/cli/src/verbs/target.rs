@@ -81,7 +81,7 @@ pub struct Put {
     /// Value that replaces a `*` in the path of an API destination or API Gateway method; repeat for each `*`, in order
     #[arg(long = "path-value", value_name = "VALUE")]
     path_values: Vec<String>,
-    /// Constant to send instead of the event: JSON, `@FILE`, or `-` for stdin
+    /// Constant to send instead of the event: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     input: Option<String>,
     /// Send only this part of the event, such as `$.detail`
@@ -111,7 +111,7 @@ pub struct Put {
     /// Deliver the events of each ordering key one at a time, in order; stays on until `--ordered=false`
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     ordered: Option<bool>,
-    /// JSON file of targets, or `-` for stdin. Accepts a list of targets, or the output of `target list -o json`.
+    /// Targets: JSON, a file, or `-` for stdin. Accepts a list of targets, or the output of `target list -o json`.
     /// Target fields: Id, Arn, RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath,
     /// InputTransformer, SqsParameters, KinesisParameters, CallSettings, Ordered
     #[arg(long, value_name = "FILE", conflicts_with_all = ["id", "arn", "role_arn", "max_retry_attempts",
@@ -215,7 +215,7 @@ impl Put {
         let Some(template) = &self.input_template else { return Ok(None) };
         Ok(Some(InputTransformer {
             input_paths_map: parse_pairs("--input-variable", &self.input_variables)?,
-            input_template: inputs.document("--input-template", template)?,
+            input_template: inputs.free_text("--input-template", template)?,
         }))
     }
 }

@@ -22,6 +22,7 @@ use crate::verbs::tests::cluster::MockCluster;
 
 mod client;
 pub mod cluster;
+mod documents;
 mod iam;
 mod session;
 pub mod snapshots;

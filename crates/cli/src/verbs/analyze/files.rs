@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use bascule_api::iam::v1::{AccessExample, AccessFinding, CheckPolicyRequest, ContextEntry};
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::location::policy_message;
 use bascule_cli_io::inputs::time;
@@ -22,7 +23,7 @@ use crate::verbs::{CliContext, CliOutcome};
 /// A policy file, and where it will be used.
 #[derive(Debug, Args)]
 pub struct PolicyFile {
-    /// File with the document, or `-` for stdin
+    /// The document: JSON, a file, or `-` for stdin
     file: PathBuf,
     /// Have the cluster analyze it as the policy of this resource, role or managed policy
     #[arg(long = "for", value_name = "ARN", conflicts_with_all = ["kind", "account", "organization", "since"])]
@@ -46,7 +47,7 @@ pub struct PolicyFile {
 /// Two versions of a policy.
 #[derive(Debug, Args)]
 pub struct Change {
-    /// File with the earlier document [default: the policy that is stored for --for]
+    /// The earlier document: JSON, a file, or `-` for stdin [default: the policy that is stored for --for]
     #[arg(long, value_name = "FILE", required_unless_present = "subject")]
     from: Option<PathBuf>,
     #[command(flatten)]
@@ -87,7 +88,7 @@ fn parse(flag: &'static str, path: &Path, kind: DocumentKind, text: &str) -> Res
         flag,
         problem: format!(
             "`{}` is not a valid {kind} policy (see --kind): {}",
-            path.display(),
+            argument::name(path).display(),
             policy_message(text, &why)
         ),
     })
@@ -128,7 +129,7 @@ impl PolicyFile {
         let finding = |it: Finding| AccessFinding {
             code: it.code.name().to_owned(),
             undecided: it.undecided,
-            subject: self.file.display().to_string(),
+            subject: argument::name(&self.file).display().to_string(),
             place: it.place,
             message: it.message,
             examples: it.examples.into_iter().map(example).collect(),

@@ -29,7 +29,7 @@ pub struct ReadEvents {
     /// Only events whose time is before this
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     to: Option<Millis>,
-    /// Only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    /// Only events that match this pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Maximum number of events to print [default: all]

@@ -16,7 +16,7 @@ commands! {
     Put {
         /// Name or ARN of the bus
         name: String,
-        /// File with the policy, at most 10,240 characters, or `-` for stdin
+        /// The policy, at most 10,240 characters: JSON, a file, or `-` for stdin
         #[arg(long, value_name = "FILE")]
         document: PathBuf,
     } writing PutPermissionRequest { event_bus_name: name, policy: read(&document, ctx)? }

@@ -14,7 +14,7 @@ use crate::verbs::CliContext;
 #[derive(Debug, Args)]
 #[group(id = "policy_source", multiple = false)]
 pub struct PolicyArgs {
-    /// Resource policy: JSON, `@FILE`, or `-` for stdin; empty for none
+    /// Resource policy: JSON, a file, or `-` for stdin; empty for none
     #[arg(long, value_name = "JSON")]
     policy: Option<String>,
     /// Set a policy that lets only this rule reach AWS without a role: `RULE`, `BUS/RULE` or an ARN, with `*` as a

@@ -22,7 +22,7 @@ pub struct TailArgs {
     /// Name or ARN of the bus [default: default]
     #[arg(long)]
     bus: Option<String>,
-    /// Show only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    /// Show only events that match this pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Maximum events shown per second, 1 to 1,000; the number skipped is reported on stderr

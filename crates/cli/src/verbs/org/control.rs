@@ -61,7 +61,7 @@ pub struct Create {
     /// Policy type: `scp` restricts principals, `rcp` restricts resources
     #[arg(long = "type", value_name = "TYPE")]
     limits: ControlPolicyTypeArg,
-    /// File with the policy, at most 5,120 characters, or `-` for stdin
+    /// The policy, at most 5,120 characters: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     /// Description, at most 1,000 characters; cannot be changed later
@@ -76,7 +76,7 @@ pub struct Create {
 pub struct Update {
     /// ARN
     arn: String,
-    /// File with the policy, at most 5,120 characters, or `-` for stdin
+    /// The policy, at most 5,120 characters: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     #[command(flatten)]

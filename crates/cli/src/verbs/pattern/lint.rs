@@ -40,7 +40,7 @@ impl MinSeverity {
 /// A pattern, or a bus.
 #[derive(Debug, Args)]
 pub struct Lint {
-    /// Pattern: JSON, `@FILE`, or `-` for stdin
+    /// Pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON", required_unless_present = "bus", conflicts_with = "bus")]
     pattern: Option<String>,
     /// Name or ARN of a bus whose rules to lint

@@ -25,7 +25,7 @@ pub const AFTER_HELP: &str = "Exit codes: 0 an event matches, and the rule, if o
 /// A pattern, and the events to try it on.
 #[derive(Debug, Args)]
 pub struct Trial {
-    /// Pattern: JSON, `@FILE`, or `-` for stdin
+    /// Pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: String,
     /// Name or ARN of the bus whose recent events are read, newest first, and that has the rule

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::inputs::Inputs;
@@ -57,7 +58,7 @@ impl PolicyKindArg {
 /// The document to check.
 #[derive(Debug, Args)]
 pub struct Lint {
-    /// File with the document, or `-` for stdin
+    /// The document: JSON, a file, or `-` for stdin
     file: PathBuf,
     /// Kind of policy
     #[arg(long, value_name = "KIND", default_value = "identity")]
@@ -74,7 +75,7 @@ pub struct Lint {
 pub fn lint(lint: &Lint, inputs: &mut Inputs) -> Result<CliOutcome, Error> {
     let text = inputs.policy("FILE", &lint.file)?;
     let kind = lint.kind.kind();
-    let name = lint.file.to_string_lossy();
+    let name = argument::name(&lint.file).to_string_lossy();
     Ok(match Policy::parse(kind, &name, &text) {
         Ok(policy) => {
             let warnings: Vec<_> = findings(&text, None).into_iter().map(policy_warning::from_finding).collect();

@@ -27,7 +27,7 @@ pub const AFTER_HELP: &str = "Exit codes: 0 no decision would change; 1 one woul
 /// A draft policy, its place, and the calls to try it on.
 #[derive(Debug, Args)]
 pub struct Trial {
-    /// File with the document, or `-` for stdin
+    /// The document: JSON, a file, or `-` for stdin
     file: PathBuf,
     /// Whose policy it replaces: the ARN of a bus, queue, archive or key, `user/NAME`, `role/NAME` or `policy/NAME`
     #[arg(long = "for", value_name = "ARN")]

@@ -40,7 +40,7 @@ commands! {
 pub struct Create {
     /// ARN of the policy
     arn: String,
-    /// File with an identity policy, or `-` for stdin
+    /// An identity policy: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     document: PathBuf,
     /// Make the new version the default

@@ -17,7 +17,7 @@ commands! {
     Put {
         /// Name or ARN of the queue
         name: String,
-        /// File with the policy, at most 10,240 characters, or `-` for stdin
+        /// The policy, at most 10,240 characters: JSON, a file, or `-` for stdin
         #[arg(long, value_name = "FILE")]
         document: PathBuf,
     } writing PutQueuePolicyRequest { queue_name: name, policy: ctx.inputs.policy("--document", &document)? }

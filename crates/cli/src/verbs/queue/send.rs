@@ -46,7 +46,7 @@ pub async fn send(args: SendArgs, ctx: &mut CliContext) -> Result<CliOutcome, Er
         (name, MessageAttribute { data_type: "String".to_owned(), string_value, binary_value: Vec::new() })
     };
     let mut entry = SendMessageEntry {
-        body: ctx.inputs.document("--body", &args.body)?,
+        body: ctx.inputs.free_text("--body", &args.body)?,
         delay_seconds: args.delay,
         message_deduplication_id: args.message_deduplication_id.unwrap_or_default(),
         message_group_id: args.message_group_id.unwrap_or_default(),

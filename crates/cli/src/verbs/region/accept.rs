@@ -37,7 +37,7 @@ pub struct Accept {
     /// An account of the other region that may send, or `*` for all; repeatable [default: those in the token]
     #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = trimmed)]
     account: Vec<String>,
-    /// Accept only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    /// Accept only events that match this pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Events per second; 0 means no limit, which is the default

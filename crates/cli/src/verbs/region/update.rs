@@ -36,7 +36,7 @@ pub struct Update {
     /// Outgoing: how long events wait while the link is down, from 60s to 14d
     #[arg(long, value_name = "TIME", value_parser = seconds, conflicts_with_all = ["incoming", "pattern"])]
     max_age: Option<u32>,
-    /// Incoming: the pattern that events must match: JSON, `@FILE`, or `-` for stdin; empty for none
+    /// Incoming: the pattern that events must match: JSON, a file, or `-` for stdin; empty for none
     #[arg(long, value_name = "JSON", conflicts_with = "outgoing")]
     pattern: Option<String>,
     /// Description, at most 512 characters; empty for none

@@ -23,12 +23,20 @@ pub fn one_of<E: Into<i32> + 'static>(choices: impl IntoIterator<Item = (&'stati
     ValueParser::new(words.map(number))
 }
 
-/// Reads text that is given literally, as `@FILE` or `file://FILE`, or as `-` for stdin.
+/// Reads JSON that is given literally, as a file, or as `-` for stdin.
 ///
 /// # Errors
 /// Fails if the input is unreadable, empty, too large or not text.
 pub fn document(flag: &'static str, argument: String, inputs: &mut Inputs) -> Result<String, Error> {
     inputs.document(flag, &argument)
+}
+
+/// Reads any text that is given literally, as `@FILE` or `file://FILE`, or as `-` for stdin.
+///
+/// # Errors
+/// Fails like [`document`].
+pub fn free_text(flag: &'static str, argument: String, inputs: &mut Inputs) -> Result<String, Error> {
+    inputs.free_text(flag, &argument)
 }
 
 /// Reads a [`document`], and converts it to JSON if it is YAML.

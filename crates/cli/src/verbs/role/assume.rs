@@ -32,7 +32,7 @@ pub struct Assume {
     /// Session duration, such as `45m` or `1h30m`; 15m to 12h, up to the role's maximum [default: 1h]
     #[arg(long, value_name = "TIME", value_parser = seconds)]
     duration: Option<u32>,
-    /// File with a session policy, or `-` for stdin; the session gets only the permissions that both this policy and
+    /// A session policy: JSON, a file, or `-` for stdin; the session gets only the permissions that both this policy and
     /// the role allow
     #[arg(long, value_name = "FILE")]
     policy: Option<PathBuf>,

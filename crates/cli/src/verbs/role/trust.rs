@@ -18,7 +18,7 @@ const EVENTS: &str = "events.amazonaws.com";
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("who").required(true).args(["trust", "for_rules"]))]
 pub struct TrustArgs {
-    /// File with the trust policy, or `-` for stdin
+    /// The trust policy: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
     trust: Option<PathBuf>,
     /// Generate a trust policy that lets rules (`events.amazonaws.com`) assume the role. Use `--rule` or

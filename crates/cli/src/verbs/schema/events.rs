@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 
 use bascule_api::v1::{CheckEventRequest, GetDiscoveredSchemaRequest};
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::events::Events;
 use bascule_cli_io::inputs::{Inputs, json};
@@ -19,10 +20,10 @@ use crate::verbs::{CliContext, CliOutcome, ReadArgs};
 /// Whole events, as targets get them.
 #[derive(Debug, Args)]
 struct EventArgs {
-    /// Whole event: JSON, `@FILE`, or `-` for stdin; may be repeated
+    /// Whole event: JSON, a file, or `-` for stdin; may be repeated
     #[arg(long = "event", value_name = "JSON")]
     events: Vec<String>,
-    /// File of whole events as JSON Lines or a JSON array, `-` for stdin; may be repeated
+    /// Whole events, as lines or an array: JSON, a file, or `-` for stdin; may be repeated
     #[arg(long = "events", value_name = "FILE")]
     files: Vec<PathBuf>,
 }
@@ -36,7 +37,7 @@ pub struct Check {
     /// The version; defaults to the newest
     #[arg(long, value_name = "NUMBER")]
     schema_version: Option<u32>,
-    /// Only the detail of an event: JSON, `@FILE`, or `-` for stdin
+    /// Only the detail of an event: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON", conflicts_with_all = ["events", "files"])]
     detail: Option<String>,
     #[command(flatten)]
@@ -62,9 +63,9 @@ struct Sample {
     json: String,
 }
 
-fn from_argument(flag: &'static str, argument: &str, number: usize, inputs: &mut Inputs) -> Result<Sample, Error> {
-    let name = argument.strip_prefix('@').map_or_else(|| format!("#{number}"), str::to_owned);
-    let text = inputs.document(flag, argument)?;
+fn from_argument(flag: &'static str, given: &str, number: usize, inputs: &mut Inputs) -> Result<Sample, Error> {
+    let name = argument::sample_name(given, number);
+    let text = inputs.document(flag, given)?;
     match json::object_problem(&text) {
         Some(problem) => Err(Error::Argument { flag, problem: format!("{name} is not a JSON object: {problem}") }),
         None => Ok(Sample { name, json: text }),
@@ -75,19 +76,19 @@ impl EventArgs {
     /// Reads all events before any is sent. There must be 1 to `max_count`.
     fn read(&self, max_count: usize, inputs: &mut Inputs) -> Result<Vec<Sample>, Error> {
         let mut all = Vec::new();
-        for (at, argument) in self.events.iter().enumerate() {
-            all.push(from_argument("--event", argument, at + 1, inputs)?);
+        for (at, given) in self.events.iter().enumerate() {
+            all.push(from_argument("--event", given, at + 1, inputs)?);
         }
         for path in &self.files {
             let in_file = |problem: bascule_cli_io::inputs::Problem| {
                 problem.in_file(path, "give JSON objects, one after another or in an array")
             };
-            let mut events = Events::new(inputs.lines("--events", path)?.from);
+            let mut events = Events::new(inputs.document_lines("--events", path)?.from);
             while all.len() <= max_count
                 && let Some(item) = events.next_item().map_err(in_file)?
             {
                 let entry = item.origin.entry.map(|number| format!("#{number}")).unwrap_or_default();
-                let name = format!("{}:{}{entry}", path.display(), item.origin.line);
+                let name = format!("{}:{}{entry}", argument::name(path).display(), item.origin.line);
                 all.push(Sample { name, json: item.json().map_err(in_file)?.to_owned() });
             }
         }

@@ -70,7 +70,7 @@ pub struct Test {
     /// Type of the event [default: Test Event]
     #[arg(long, value_name = "TYPE")]
     detail_type: Option<String>,
-    /// Detail: a JSON object, `@FILE`, or `-` for stdin
+    /// Detail: a JSON object, a file, or `-` for stdin
     #[arg(long, value_name = "JSON", default_value = "{}")]
     detail: String,
     /// Resource that the event is about; may be repeated
