@@ -16,3 +16,4 @@ mod schedules;
 mod schemas;
 mod subscribe;
 mod terminal;
+mod top;

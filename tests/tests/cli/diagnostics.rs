@@ -52,7 +52,8 @@ async fn top_shows_the_rates_of_buses_and_rules() -> Outcome {
 
     let terminal = Terminal::open()?.with("BASCULE_CONTEXT", &daemon.context_path().display().to_string());
     let text = terminal.expect_exit("top --count 2 --interval 1", 0)?.output;
-    ensure!(text.matches("DELIVERED/S").count() == 2 && !text.contains('\u{1b}'), "{text}");
+    ensure!(text.matches("DELIVERED").count() == 2 && !text.contains('\u{1b}'), "{text}");
+    ensure!(text.lines().all(|line| line.chars().count() <= 80), "{text}");
     let text = terminal.expect_exit("top --count 1 --bus absent", 3)?.output;
     ensure!(text.contains("cannot read rules: ") && text.contains("RESOURCE_NOT_FOUND"), "{text}");
     Ok(())

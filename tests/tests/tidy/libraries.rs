@@ -240,6 +240,8 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("strsim", Only(&["api", "policy", "schema", "daemon", "cli-io"]), "`did you mean`"),
     ("comfy-table", Only(&["cli-io"]), "tables for people"),
     ("indicatif", Only(&["cli", "cli-io"]), "progress for people"),
+    ("console", Only(&["cli"]), "the size of the terminal"),
+    ("termios", Only(&["cli"]), "single keys from the terminal, without `unsafe`"),
     ("proptest", InTests, "properties"),
     ("socket2", InTests, "kinds of sockets that the sandbox must refuse"),
     ("tempfile", InTests, "folders that tests leave no trace of"),

@@ -8,7 +8,11 @@ use bascule_api::v1::{Datapoint, GetMetricDataResponse, Queue, QueueCounts};
 use bascule_model::time::Millis;
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock, cluster, queue, rows, truncate_cell};
+use crate::output::{CommandOutput, OutputBlock, cluster, queue, whole_rows};
+
+mod layout;
+
+pub use layout::Room;
 
 /// The shortest period that metrics have.
 pub const PERIOD_SECONDS: u32 = 10;
@@ -85,47 +89,97 @@ pub struct Screen {
     pub notes: Vec<String>,
 }
 
-/// Renders a screen, with the largest backlog first. A figure that is unknown is `-`, and absent from JSON.
-pub fn screen(screen: &Screen) -> CommandOutput {
-    let (time, columns) = (screen.time.rfc3339_seconds(), screen.level.columns());
-    let mut parts = vec![OutputBlock::Line(format!("{time}: rates of the last complete {PERIOD_SECONDS} seconds"))];
-    let mut json = Record::new().text("Time", &time);
+/// Renders a screen, with the largest backlog first. A figure that is unknown is `-`, and absent from JSON. The table
+/// fits into `room`; `-o wide` has exact figures instead.
+pub fn screen(screen: &Screen, room: Room) -> CommandOutput {
+    let time = screen.time.rfc3339_seconds();
+    let keys = if room.has_keyboard { "; q quits" } else { "" };
+    let title = format!("{time}: rates per second, of the last {PERIOD_SECONDS} seconds{keys}");
+    let (mut wide, mut json) = (vec![OutputBlock::Line(title)], Record::new().text("Time", &time));
+    let mut narrow = wide.clone();
     if let Some(response) = &screen.cluster {
         let problems = bascule_api::problems::find(response);
-        parts.extend(problems.iter().cloned().map(OutputBlock::Line));
+        for parts in [&mut wide, &mut narrow] {
+            parts.extend(problems.iter().cloned().map(OutputBlock::Line));
+        }
         let nodes = cluster::node_statuses(response);
         // A development node registers no nodes.
-        parts.extend((!nodes.is_empty()).then(|| cluster::node_table(&nodes)));
+        if !nodes.is_empty() {
+            wide.push(cluster::node_table(&nodes));
+            narrow.extend(narrow_nodes(&nodes));
+        }
         json = json.items("Problems", problems.into_iter().map(RecordValue::Text).collect());
         json = json.items("Nodes", nodes.into_iter().map(RecordValue::Record).collect());
     }
-    let mut sorted: Vec<_> = screen.rows.iter().collect();
-    let pending = |metrics| figure(metrics, "PendingEvents", Figure::Newest).unwrap_or_default();
-    sorted.sort_by(|(_, a), (_, b)| pending(b).total_cmp(&pending(a)));
-    let (mut rows, mut records) = (Vec::new(), Vec::new());
-    for (name, metrics) in sorted {
-        let (mut cells, mut record) = (vec![truncate_cell(name)], Record::new().text("Name", name));
-        for &(_, key, metric, kind) in columns {
-            let value = figure(metrics, metric, kind).map(|value| (value * 10.0).round() / 10.0);
-            cells.push(value.map_or_else(|| "-".to_owned(), |value| value.to_string()));
-            record = record.measure(key, value);
-        }
-        rows.push(cells);
-        records.push(RecordValue::Record(record));
-    }
-    let (header, key) = match screen.level {
-        Level::Bus => ("BUS", "EventBuses"),
-        Level::Rule => ("RULE", "Rules"),
-    };
-    parts.push(OutputBlock::Rows { head: [header].into_iter().chain(columns.iter().map(|it| it.0)).collect(), rows });
+    let (exact, short, records) = figure_tables(screen);
+    wide.push(exact);
+    narrow.push(short);
     let (table, queues) = queue_table(&screen.queues);
-    parts.extend((!queues.is_empty()).then_some(table));
     // A node that does not answer gives every row the same note.
     let of_metrics: BTreeSet<_> = screen.rows.iter().flat_map(|(_, metrics)| &metrics.notes).collect();
     let notes: Vec<String> =
         screen.notes.iter().chain(of_metrics).cloned().chain(queue::count_notes(&screen.queues)).collect();
-    parts.extend(notes.iter().cloned().map(OutputBlock::Line));
-    CommandOutput::new(parts, json.items(key, records).list("Queues", queues).texts("Notes", &notes))
+    let rest = (!queues.is_empty()).then_some(table).into_iter().chain(notes.iter().cloned().map(OutputBlock::Line));
+    wide.extend(rest.clone());
+    narrow.extend(rest);
+    let key = match screen.level {
+        Level::Bus => "EventBuses",
+        Level::Rule => "Rules",
+    };
+    let json = json.items(key, records).list("Queues", queues).texts("Notes", &notes);
+    CommandOutput { wide: Some(wide), ..CommandOutput::new(vec![OutputBlock::Block(layout::fit(&narrow, room))], json) }
+}
+
+/// The buses or rules: with exact figures, with short ones, and for JSON.
+fn figure_tables(screen: &Screen) -> (OutputBlock, OutputBlock, Vec<RecordValue>) {
+    let (columns, mut sorted) = (screen.level.columns(), Vec::from_iter(&screen.rows));
+    let pending = |metrics| figure(metrics, "PendingEvents", Figure::Newest).unwrap_or_default();
+    sorted.sort_by(|(_, a), (_, b)| pending(b).total_cmp(&pending(a)));
+    let (mut exact_rows, mut short_rows, mut records) = (Vec::new(), Vec::new(), Vec::new());
+    for (name, metrics) in sorted {
+        let (mut exact, mut short, mut record) = (vec![name.clone()], vec![name.clone()], Record::new().text("Name", name));
+        for &(header, key, metric, kind) in columns {
+            let value = figure(metrics, metric, kind).map(|value| (value * 10.0).round() / 10.0);
+            exact.push(value.map_or_else(|| "-".to_owned(), |value| value.to_string()));
+            short.push(match (value, header.split_once(' ')) {
+                (None, _) => "-".to_owned(),
+                (Some(value), Some((_, "MS"))) => layout::short_duration(value),
+                (Some(value), Some(_)) => layout::short_duration(value * 1_000.0),
+                (Some(value), None) => layout::short(value),
+            });
+            record = record.measure(key, value);
+        }
+        exact_rows.push(exact);
+        short_rows.push(short);
+        records.push(RecordValue::Record(record));
+    }
+    let first = match screen.level {
+        Level::Bus => "BUS",
+        Level::Rule => "RULE",
+    };
+    let head: Vec<&'static str> = [first].into_iter().chain(columns.iter().map(|it| it.0)).collect();
+    let without_units = head.iter().map(|it| it.split([' ', '/']).next().unwrap_or_default()).collect();
+    let short = OutputBlock::Rows { head: without_units, rows: short_rows };
+    (OutputBlock::Rows { head, rows: exact_rows }, short, records)
+}
+
+/// The table of nodes with its long texts moved: the zone beside the id, and why a node is not ready below the table.
+fn narrow_nodes(nodes: &[Record]) -> Vec<OutputBlock> {
+    let OutputBlock::Rows { mut head, mut rows } = cluster::node_table(nodes) else { return Vec::new() };
+    let mut reasons = Vec::new();
+    head.retain(|it| *it != "ZONE");
+    for (row, node) in rows.iter_mut().zip(nodes) {
+        let [id, zone, .., ready] = &mut row[..] else { continue };
+        if let Some(RecordValue::Text(reason)) = node.get("NotReadyReason") {
+            reasons.push(OutputBlock::Line(format!("node {id} is not ready: {reason}")));
+            "no".clone_into(ready);
+        }
+        if zone != "-" {
+            *id += &format!(" ({zone})");
+        }
+        row.remove(1);
+    }
+    [vec![OutputBlock::Rows { head, rows }], reasons].concat()
 }
 
 /// The queues as a table and for JSON, the one with the oldest message first.
@@ -134,7 +188,7 @@ fn queue_table(queues: &[(Queue, QueueCounts)]) -> (OutputBlock, Vec<RecordValue
     sorted.sort_by_key(|(_, counts)| Reverse(counts.oldest_message_age_seconds));
     let records: Vec<_> =
         sorted.iter().map(|(it, counts)| queue::counted(Record::new().text("Name", &it.name), counts)).collect();
-    let table = rows(&records, &[&[("QUEUE", "Name")][..], &queue::COUNT_COLUMNS].concat());
+    let table = whole_rows(&records, &[&[("QUEUE", "Name")][..], &queue::COUNT_COLUMNS].concat());
     (table, records.into_iter().map(RecordValue::Record).collect())
 }
 
@@ -175,6 +229,24 @@ mod tests {
     }
 
     #[test]
+    fn large_figures_and_long_names_fit_80_columns() {
+        let points = [(20, 9_876_543_210.1), (30, 987_654_321.0)];
+        let busy = metrics(&COLUMNS.map(|(_, _, metric, _)| (metric, &points[..])));
+        let rows = vec![("default".to_owned(), busy.clone()), ("b".repeat(256), busy)];
+        let queues = vec![(Queue { name: "q".repeat(80), ..Queue::default() }, QueueCounts::default())];
+        let read = Screen { time: Millis(0), level: Level::Bus, cluster: None, rows, queues, notes: vec!["n ".repeat(99)] };
+        let node = Record::new().number("Id", 1).text("Zone", &"z".repeat(63)).text("NotReadyReason", &"r ".repeat(99));
+        let room = Room { width_chars: 80, height_lines: None, has_keyboard: true };
+        let [OutputBlock::Block(lines)] = &screen(&read, room).parts[..] else { panic!() };
+        let lines = [lines.clone(), layout::fit(&narrow_nodes(&[node]), room)].concat();
+        assert!(lines.iter().all(|line| line.chars().count() <= 80), "{lines:#?}");
+        // The last column of each table is not cut off.
+        for end in ["q quits", "OLDEST", "11431d", "OLDEST S", "READY", " no"] {
+            assert!(lines.iter().any(|line| line.ends_with(end)), "{end}: {lines:#?}");
+        }
+    }
+
+    #[test]
     fn rows_show_the_last_complete_period_with_the_largest_backlog_first() {
         let latency = "IngestionToInvocationSuccessLatency";
         let calm = metrics(&[("MatchedEvents", &[(10, 990.0), (20, 25.0), (30, 1.0)]), (latency, &[(20, 1.26)])]);
@@ -182,14 +254,8 @@ mod tests {
             metrics(&[("MatchedEvents", &[(30, 1.0)]), (latency, &[(10, 9.0)]), ("PendingEvents", &[(30, 7.0)])]);
         let rows = [("calm", calm), ("late\u{1b}", late), ("denied", GetMetricDataResponse::default())];
         let rows = rows.map(|(name, metrics)| (name.to_owned(), metrics)).to_vec();
-        let shown = screen(&Screen {
-            time: Millis(0),
-            level: Level::Rule,
-            cluster: None,
-            rows,
-            queues: Vec::new(),
-            notes: Vec::new(),
-        });
+        let read = Screen { time: Millis(0), level: Level::Rule, cluster: None, rows, queues: Vec::new(), notes: Vec::new() };
+        let shown = screen(&read, Room { width_chars: 80, height_lines: None, has_keyboard: false });
         let text = |format| {
             let mut bytes = Vec::new();
             shown.write(format, false, &mut bytes).unwrap();
@@ -198,7 +264,7 @@ mod tests {
         let table = text(OutputFormat::Table);
         let lines: Vec<_> =
             table.lines().skip(3).map(|it| it.split_whitespace().collect::<Vec<_>>().join(" ")).collect();
-        let rows = ["late\\u{1b} - - - - - 7 -", "calm 2.5 - - - 1.3 - -", "denied - - - - - - -"];
+        let rows = ["late\\u{1b} - - - - - 7 -", "calm 2.5 - - - 1.3ms - -", "denied - - - - - - -"];
         assert_eq!(lines, [&rows[..], &["", "node 3 is silent"]].concat());
         let json = text(OutputFormat::Jsonl);
         assert!(

@@ -1,5 +1,6 @@
 //! `bascule top`: shows the nodes, the rates and backlogs of buses or rules, and the queues, and refreshes them.
 
+use std::future::pending;
 use std::time::Duration;
 
 use clap::Args;
@@ -14,15 +15,20 @@ use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::clock;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::{Exit, explain};
-use bascule_cli_io::output::top::{self, Level, PERIOD_SECONDS, Screen};
+use bascule_cli_io::output::top::{self, Level, PERIOD_SECONDS, Room, Screen};
 use bascule_cli_io::output::{CommandOutput, OutputFormat, queue};
 use bascule_model::time::Millis;
 
 use crate::verbs::streaming::{InterruptListener, PipeState, write_flushed};
+use crate::verbs::top::keyboard::Keyboard;
 use crate::verbs::{CliContext, CliOutcome};
+
+mod keyboard;
 
 /// Moves the cursor to the top of a terminal, and erases the rest.
 const CLEAR: &[u8] = b"\x1b[H\x1b[J";
+/// The width of a table that does not go to a terminal.
+const DEFAULT_WIDTH_CHARS: usize = 80;
 /// How far back metrics are read. This holds a complete period even if this machine's clock is somewhat ahead.
 const LOOK_BACK_MS: u64 = 60_000;
 
@@ -41,7 +47,7 @@ pub struct Top {
     /// Seconds between refreshes; 1 to 3600
     #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..=3_600))]
     interval: u64,
-    /// Stop after this many screens [default: at Ctrl-C]
+    /// Stop after this many screens [default: at `q` or Ctrl-C]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 }
@@ -53,24 +59,41 @@ pub struct Top {
 pub async fn run(top: Top, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     let mut interrupt = InterruptListener::install();
+    // A pager at the other end of a pipe needs the keys itself. A single screen must not swallow what is typed ahead.
+    let keyboard = if ctx.stdout_is_terminal && top.count != Some(1) { Keyboard::open() } else { None };
+    let quit = async {
+        match &keyboard {
+            Some(keyboard) => keyboard.quit().await,
+            None => pending().await,
+        }
+    };
     let exit = tokio::select! {
         () = interrupt.wait() => Exit::Done,
-        exit = Box::pin(refresh(&top, &client, ctx)) => exit?,
+        () = quit => Exit::Done,
+        exit = Box::pin(refresh(&top, &client, keyboard.as_ref(), ctx)) => exit?,
     };
     Ok(CliOutcome { exit, ..CliOutcome::done(CommandOutput::already_streamed()) })
 }
 
-async fn refresh(top: &Top, client: &ApiClient, ctx: &mut CliContext) -> Result<Exit, Error> {
+async fn refresh(top: &Top, client: &ApiClient, keyboard: Option<&Keyboard>, ctx: &mut CliContext) -> Result<Exit, Error> {
     let mut left = top.count.unwrap_or(u64::MAX);
     loop {
+        keyboard.inspect(|keyboard| keyboard.take());
         let (screen, exit) = read(top, client).await;
+        left -= 1;
+        let size = console::Term::stdout().size_checked().filter(|_| ctx.stdout_is_terminal);
+        let room = Room {
+            width_chars: size.map_or(DEFAULT_WIDTH_CHARS, |(_, width)| width.into()),
+            // The last screen stays, so the user can scroll through it.
+            height_lines: size.filter(|_| left > 0).map(|(height, _)| height.into()),
+            has_keyboard: keyboard.is_some(),
+        };
         let mut bytes = match ctx.format {
             OutputFormat::Table | OutputFormat::Wide if ctx.stdout_is_terminal => CLEAR.to_vec(),
             OutputFormat::Yaml => b"---\n".to_vec(),
             _ => Vec::new(),
         };
-        top::screen(&screen).write(ctx.format, false, &mut bytes).map_err(Error::Output)?;
-        left -= 1;
+        top::screen(&screen, room).write(ctx.format, false, &mut bytes).map_err(Error::Output)?;
         if write_flushed(&mut ctx.out, &bytes).await? == PipeState::Closed || left == 0 {
             return Ok(exit);
         }
