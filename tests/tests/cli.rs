@@ -9,6 +9,7 @@ mod contexts;
 mod diagnostics;
 mod folders;
 mod full_export;
+mod imports;
 mod names;
 mod patterns;
 mod plans;

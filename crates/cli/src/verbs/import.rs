@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use bascule_api::admin::v1::ListRecordedDeliveriesRequest;
 use bascule_api::v1::ListEventBusesRequest;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::{self, Inputs};
@@ -13,7 +14,7 @@ use bascule_cli_io::output::{CommandOutput, OutputBlock, escape_controls};
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::name::AccountId;
 use bascule_plan::import::report::{DifferenceKind, ImportReport};
-use bascule_plan::import::{ImportOptions, import, sources};
+use bascule_plan::import::{ImportOptions, import, is_for_no_real_account, sources};
 use bascule_plan::output::exported;
 use bascule_plan::report::with_summary;
 
@@ -29,7 +30,8 @@ pub enum Verb {
 /// The arguments of `import aws`.
 #[derive(Debug, Args)]
 pub struct ImportAwsArgs {
-    /// Templates, saved output of `aws events`, `aws sqs` and `aws iam`, or folders of them, such as cdk.out
+    /// Templates, and output of `aws events`, `aws sqs`, `aws iam` and `aws cloudformation describe-stack-resources`:
+    /// a folder such as cdk.out, JSON, a file, or `-` for stdin
     #[arg(required = true, value_name = "SOURCE")]
     sources: Vec<PathBuf>,
     /// Folder to write; without it, only the report is printed
@@ -65,6 +67,11 @@ pub struct ImportAwsArgs {
     /// Let that connection use a compatible server instead of AWS
     #[arg(long, value_name = "URL", requires = "aws_access_key_id")]
     aws_endpoint: Option<String>,
+    /// Invent the names and ARNs that only AWS knows, for the emulator [default: only for the account 000000000000, and
+    /// only if the cluster is an emulator or is not contacted]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true",
+        conflicts_with = "aws_access_key_id")]
+    invent_arns: Option<bool>,
     /// Exit with 1 if anything was skipped
     #[arg(long)]
     strict: bool,
@@ -110,8 +117,8 @@ pub async fn run(Verb::Aws(args): Verb, ctx: &mut CliContext) -> Result<CliOutco
         return Err(Error::Argument { flag: "--out", problem });
     }
     let mut report = ImportReport::default();
-    let documents = sources::read(&args.sources, out.as_deref(), &mut report)?;
-    let options = ImportOptions {
+    let documents = sources::read(&args.sources, out.as_deref(), &mut ctx.inputs, &mut report)?;
+    let mut options = ImportOptions {
         parameters: args.parameters(&mut ctx.inputs)?,
         destination: args.destination(ctx).await?,
         source_account: args.source_account.map(|account| account.to_string()),
@@ -119,6 +126,11 @@ pub async fn run(Verb::Aws(args): Verb, ctx: &mut CliContext) -> Result<CliOutco
         stack_name: args.stack_name,
         aws_access_key_id: args.aws_access_key_id,
         aws_endpoint: args.aws_endpoint,
+        invents_arns: false,
+    };
+    options.invents_arns = match args.invent_arns {
+        Some(chosen) => chosen,
+        None => is_for_no_real_account(&documents, &options) && (args.account.is_some() || is_emulator(ctx).await?),
     };
     let setup = import(&documents, &options, &mut report)?;
     let paths = out.as_ref().map(|dir| setup.write_import(dir)).transpose()?.unwrap_or_default();
@@ -132,6 +144,12 @@ pub async fn run(Verb::Aws(args): Verb, ctx: &mut CliContext) -> Result<CliOutco
     }));
     let failed_count = report.0.iter().filter(|it| args.strict && it.kind == DifferenceKind::Skipped).count();
     Ok(CliOutcome::of_entries(output, failed_count))
+}
+
+/// Only the emulator records deliveries. The first account of any other cluster has the same number as its account.
+async fn is_emulator(ctx: &mut CliContext) -> Result<bool, Error> {
+    let request = ListRecordedDeliveriesRequest { page_size: 1, ..ListRecordedDeliveriesRequest::default() };
+    Ok(ctx.connector.connect().await?.read(request).await.is_ok())
 }
 
 fn with_differences(mut output: CommandOutput, report: &ImportReport) -> CommandOutput {

@@ -51,7 +51,7 @@ pub fn name_property(kind: &str) -> Option<&'static str> {
     }
 }
 
-/// A type of resource that stays in AWS and can be a target.
+/// A type of resource that stays in AWS, and whose ARN follows from its name.
 pub struct OutsideType {
     /// The property that holds the name.
     pub name_property: &'static str,
@@ -63,7 +63,7 @@ pub struct OutsideType {
     pub ref_is_arn: bool,
 }
 
-/// Looks up such a type.
+/// Looks up such a type that can be a target.
 pub fn outside_type(kind: &str) -> Option<OutsideType> {
     let (name_property, service, prefix, ref_is_arn) = match kind {
         "AWS::Lambda::Function" | "AWS::Serverless::Function" => ("FunctionName", "lambda", "function:", false),
@@ -74,6 +74,20 @@ pub fn outside_type(kind: &str) -> Option<OutsideType> {
         _ => return None,
     };
     Some(OutsideType { name_property, service, prefix, ref_is_arn })
+}
+
+/// Looks up such a type that is no target, but that patterns, inputs and policies often name.
+pub fn named_type(kind: &str) -> Option<OutsideType> {
+    let (name_property, service, prefix) = match kind {
+        "AWS::S3::Bucket" => ("BucketName", "s3", ""),
+        "AWS::DynamoDB::Table" | "AWS::Serverless::SimpleTable" => ("TableName", "dynamodb", "table/"),
+        "AWS::ECS::Cluster" => ("ClusterName", "ecs", "cluster/"),
+        "AWS::KinesisFirehose::DeliveryStream" => ("DeliveryStreamName", "firehose", "deliverystream/"),
+        "AWS::CodeBuild::Project" => ("Name", "codebuild", "project/"),
+        "AWS::CloudWatch::Alarm" => ("AlarmName", "cloudwatch", "alarm:"),
+        _ => return None,
+    };
+    Some(OutsideType { name_property, service, prefix, ref_is_arn: false })
 }
 
 /// The name of a bus that is given by name or by ARN.

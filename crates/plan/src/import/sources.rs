@@ -8,7 +8,7 @@ use serde::de::IgnoredAny;
 
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::yaml::{self, Node, Value};
-use bascule_cli_io::inputs::{self, Problem, json};
+use bascule_cli_io::inputs::{self, Inputs, Problem, STDIN, argument, json};
 use bascule_cli_io::limits::{FOLDER_FILE_MAX_BYTES, FOLDER_FILES_MAX_COUNT, IMPORT_MAX_BYTES};
 
 use crate::import::report::{DifferenceKind, ImportReport};
@@ -36,7 +36,7 @@ impl SourceDocument {
 ///
 /// # Errors
 /// A file is unreadable, too large, or neither JSON nor YAML.
-pub fn read(sources: &[PathBuf], out: Option<&Path>, report: &mut ImportReport) -> Result<Vec<SourceDocument>, Error> {
+pub fn read(sources: &[PathBuf], out: Option<&Path>, inputs: &mut Inputs, report: &mut ImportReport) -> Result<Vec<SourceDocument>, Error> {
     let mut pending: Vec<PathBuf> = sources.iter().rev().map(|path| inputs::resolve(path)).collect();
     let mut seen: BTreeSet<PathBuf> = out.and_then(|out| out.canonicalize().ok()).into_iter().collect();
     let (mut documents, mut used_bytes) = (Vec::new(), 0);
@@ -47,8 +47,12 @@ pub fn read(sources: &[PathBuf], out: Option<&Path>, report: &mut ImportReport) 
         if path.is_dir() {
             pending.extend(list(&path, report)?.into_iter().rev());
         } else {
-            let nodes =
-                parse(&inputs::text("file", &path, FOLDER_FILE_MAX_BYTES)?).map_err(|it| it.in_file(&path, FORM))?;
+            let text = match argument::inline(&path).is_some() || (path.as_os_str() == STDIN && !path.exists()) {
+                true => inputs.document_text("SOURCE", &path)?,
+                false => inputs::text("file", &path, FOLDER_FILE_MAX_BYTES)?,
+            };
+            let path = argument::name(&path).to_owned();
+            let nodes = parse(&text).map_err(|it| it.in_file(&path, FORM))?;
             if nodes.is_empty() {
                 report.add(DifferenceKind::Note, &SourceLine { path: path.clone(), line: 1 }, "file", "it is empty");
             }

@@ -13,13 +13,15 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::yaml::{Node, Value};
 
 use crate::import::ImportOptions;
+use crate::import::deployed::Deployed;
 use crate::import::relocation::Relocation;
 use crate::import::report::{DifferenceKind, ImportReport};
-use crate::import::resource::{AwsResource, Converted, Obstacle, invalid, name_property};
+use crate::import::resource::{AwsResource, Converted, Obstacle, SourceLine, invalid, name_property};
 use crate::import::sources::SourceDocument;
 
 mod functions;
 mod missing;
+mod outside;
 mod references;
 mod sam;
 
@@ -27,10 +29,16 @@ pub use missing::add_missing_values;
 
 const TRANSFORMS: [&str; 2] = ["AWS::Serverless-2016-10-31", "AWS::LanguageExtensions"];
 
+/// The invented names, each with the place and logical ID of its resource.
+pub type InventedNames = BTreeMap<String, (SourceLine, String)>;
+
 /// What all templates of one import have in common.
 struct Deployment<'a> {
     options: &'a ImportOptions,
     relocation: &'a Relocation,
+    templates: &'a [&'a SourceDocument],
+    deployed: &'a Deployed,
+    invented: RefCell<InventedNames>,
     /// The outputs that are exported, by export name.
     exports: BTreeMap<String, (&'a SourceDocument, &'a Node)>,
     /// The names in `options.parameters` that a template asked for.
@@ -42,12 +50,13 @@ struct Deployment<'a> {
 
 impl<'a> Deployment<'a> {
     fn new(
-        templates: &[&'a SourceDocument],
+        templates: &'a [&'a SourceDocument],
+        deployed: &'a Deployed,
         options: &'a ImportOptions,
         relocation: &'a Relocation,
     ) -> Result<Self, Error> {
-        let (exports, used_parameters, used_bytes) = Default::default();
-        let mut deployment = Self { options, relocation, exports, used_parameters, used_bytes, missing: None };
+        let (exports, used_parameters, used_bytes, invented) = Default::default();
+        let mut deployment = Self { options, relocation, templates, deployed, invented, exports, used_parameters, used_bytes, missing: None };
         for &template in templates {
             check_transforms(template)?;
             for output in template.node.items("Outputs") {
@@ -86,11 +95,12 @@ pub fn is_template(node: &Node) -> bool {
 /// The resources whose conditions hold. A template can import what another one exports.
 pub fn resources(
     templates: &[&SourceDocument],
+    deployed: &Deployed,
     options: &ImportOptions,
     relocation: &Relocation,
     report: &mut ImportReport,
-) -> Result<Vec<AwsResource>, Error> {
-    let deployment = Deployment::new(templates, options, relocation)?;
+) -> Result<(Vec<AwsResource>, InventedNames), Error> {
+    let deployment = Deployment::new(templates, deployed, options, relocation)?;
     let mut resources = Vec::new();
     for &template in templates {
         let evaluator = deployment.evaluator(template);
@@ -113,7 +123,7 @@ pub fn resources(
             flag: "--parameter",
             problem: format!("no template uses `{name}`; check its spelling"),
         }),
-        None => Ok(resources),
+        None => Ok((resources, deployment.invented.take())),
     }
 }
 
@@ -152,6 +162,9 @@ impl TemplateEvaluator<'_> {
         let Some(kind) = node.get("Type").and_then(Node::scalar) else { return invalid("`Type` is missing") };
         if kind == "AWS::CDK::Metadata" || !self.is_enabled(node)? {
             return Ok(Vec::new());
+        }
+        if name_property(kind).is_some() {
+            self.deployed(&node.key)?;
         }
         let properties = node.get("Properties").map_or_else(|| json!({}), |it| self.lazy(it));
         let mut resources = vec![self.resource(kind, &node.key, node, properties)];

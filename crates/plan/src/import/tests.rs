@@ -4,8 +4,14 @@ use bascule_model::name::AccountId;
 
 use super::*;
 
+mod unnamed;
+
 /// The files and the report as one text, or the error.
 fn imported(files: &[(&str, &str)], parameters: &str) -> String {
+    imported_with(files, parameters, |_| {})
+}
+
+fn imported_with(files: &[(&str, &str)], parameters: &str, change: fn(&mut ImportOptions)) -> String {
     let mut documents = Vec::new();
     for (path, text) in files {
         match sources::parse(text) {
@@ -13,15 +19,17 @@ fn imported(files: &[(&str, &str)], parameters: &str) -> String {
             Err(problem) => return format!("error: {problem}"),
         }
     }
-    let options = ImportOptions {
+    let mut options = ImportOptions {
         destination: Scope::new("aws", "us-east-1", AccountId::from_number(1).unwrap()).unwrap(),
         source_account: Some("111122223333".to_owned()),
         source_region: Some("eu-west-1".to_owned()),
         stack_name: None,
         aws_access_key_id: Some("KEY".to_owned()),
         aws_endpoint: None,
+        invents_arns: false,
         parameters: sources::parameters(if parameters.is_empty() { "{}" } else { parameters }).unwrap(),
     };
+    change(&mut options);
     let mut report = ImportReport::default();
     match import(&documents, &options, &mut report) {
         Ok(setup) => {

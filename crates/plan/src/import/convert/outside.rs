@@ -8,9 +8,9 @@ use bascule_model::arn::Arn;
 use bascule_policy::analysis::USE_CONNECTION;
 
 use crate::catalog::schedules;
-use crate::import::ImportOptions;
 use crate::import::convert::{Converter, connections};
 use crate::import::resource::{Converted, RULE, SCHEDULE, invalid};
+use crate::import::{INVENTED_ACCOUNT, ImportOptions};
 
 /// With more rules, a list of their ARNs could exceed the size of a policy.
 const LISTED_RULES_LIMIT_COUNT: usize = 25;
@@ -58,6 +58,10 @@ pub(super) fn add_connections(converter: &mut Converter<'_>, options: &ImportOpt
         converter.origin = origin.cloned().unwrap_or_default();
         converter.subject.clone_from(&name);
         let relocation = converter.relocation;
+        if options.invents_arns && account == INVENTED_ACCOUNT {
+            converter.note("targets in the account 000000000000 work only in the emulator, which records their events");
+            continue;
+        }
         let is_assumed = (options.source_account.is_none() && account == relocation.destination.account().to_string())
             || (options.source_region.is_none() && region != relocation.source_region);
         if is_assumed {

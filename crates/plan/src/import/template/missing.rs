@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::yaml::{Node, Value};
 
+use crate::import::deployed::Deployed;
 use crate::import::relocation::Relocation;
 use crate::import::resource::{CONNECTION, Converted, boolean, invalid};
 use crate::import::sources::SourceDocument;
@@ -18,11 +19,12 @@ use crate::import::{ImportOptions, convert};
 pub fn add_missing_values(
     mut error: Error,
     templates: &[&SourceDocument],
+    deployed: &Deployed,
     options: &ImportOptions,
     relocation: &Relocation,
 ) -> Error {
     if let Error::Input { problem, .. } = &mut error
-        && let Ok(mut deployment) = Deployment::new(templates, options, relocation)
+        && let Ok(mut deployment) = Deployment::new(templates, deployed, options, relocation)
     {
         deployment.missing = Some(RefCell::default());
         for &template in templates {

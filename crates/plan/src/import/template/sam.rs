@@ -22,7 +22,7 @@ impl TemplateEvaluator<'_> {
     }
 
     /// SAM sends the events of a function with `AutoPublishAlias` to that alias.
-    fn sam_target(self, function: &str) -> Converted<Value> {
+    pub(super) fn sam_target(self, function: &str) -> Converted<Value> {
         let arn = self.reference(&format!("{function}.Arn"))?;
         let alias = self.entry("Resources", function).and_then(|it| it.get("Properties")?.get("AutoPublishAlias"));
         match (arn.as_str().filter(|arn| arn.rsplit(':').nth(1) == Some("function")), alias) {
