@@ -12,6 +12,7 @@ use bascule_cli_io::limits::EXPORT_FILE_DOCUMENTS_MAX_BYTES;
 use bascule_cli_io::output::yaml::Verbatim;
 use bascule_model::arn::Scope;
 
+use crate::pins::{PINNED_SCHEMA, VersionContent};
 use crate::references::Named;
 use crate::resource::compact;
 use crate::resource_type::ResourceType;
@@ -40,6 +41,10 @@ pub struct Definition {
     pub secrets: Vec<(&'static str, SecretReference)>,
     /// The files from which its documents were read.
     pub files: Vec<PathBuf>,
+    /// For a validator, the version that it pins, unless that is given by its number.
+    pub pin: Option<VersionContent>,
+    /// For a schema, the versions that validators pin and the cluster lacks. They are added before the newest one.
+    pub older_versions: Vec<VersionContent>,
     fields: Vec<(&'static str, Value)>,
     /// The keys of the type's documents.
     documents: Vec<&'static str>,
@@ -69,12 +74,38 @@ impl Definition {
         });
         let documents = members.iter().filter(|it| kind.documents.contains(&it.field)).map(|it| it.name).collect();
         let name = kind.name_in(&request);
-        Self { kind, name, secrets: Vec::new(), files: Vec::new(), fields: fields.collect(), documents }
+        let (secrets, files, pin, older_versions) = Default::default();
+        Self { kind, name, secrets, files, pin, older_versions, fields: fields.collect(), documents }
+    }
+
+    /// A validator that names its schema's version by this number; 0 means the newest.
+    ///
+    /// # Errors
+    /// Fails like [`Self::request`].
+    pub fn with_version(&self, number: u32) -> Result<Self, Error> {
+        let mut request = self.request(&Secrets::default())?;
+        request.set_number("schema_version", number.into());
+        Ok(Self::new(self.kind, request, None))
+    }
+
+    /// A schema with another type and content.
+    #[must_use]
+    pub fn with_content(&self, version: &VersionContent) -> Self {
+        let mut it = self.clone();
+        for (key, value) in &mut it.fields {
+            match *key {
+                "Type" => *value = Value::Text(version.language.clone()),
+                "Content" => *value = Value::Text(version.text.clone()),
+                _ => {}
+            }
+        }
+        it
     }
 
     /// The definition without what cannot differ from the cluster: secrets, and white space in JSON.
     pub fn comparable(&self) -> Self {
-        let mut it = Self { secrets: Vec::new(), files: Vec::new(), ..self.clone() };
+        let mut it =
+            Self { secrets: Vec::new(), files: Vec::new(), pin: None, older_versions: Vec::new(), ..self.clone() };
         for (key, value) in &mut it.fields {
             if let Value::Text(text) = value
                 && (*key == "Policy" || self.documents.contains(key))
@@ -159,7 +190,7 @@ impl Definition {
 
 impl Serialize for Definition {
     fn serialize<S: Serializer>(&self, to: S) -> Result<S::Ok, S::Error> {
-        let mut map = to.serialize_map(Some(self.fields.len() + self.secrets.len()))?;
+        let mut map = to.serialize_map(Some(self.fields.len() + self.secrets.len() + self.pin.iter().len()))?;
         for (key, value) in &self.fields {
             match value {
                 Value::Text(text) if self.documents.contains(key) => map.serialize_entry(key, &Verbatim(text))?,
@@ -168,6 +199,9 @@ impl Serialize for Definition {
         }
         for (key, reference) in &self.secrets {
             map.serialize_entry(key, reference)?;
+        }
+        if let Some(pin) = &self.pin {
+            map.serialize_entry(PINNED_SCHEMA, pin)?;
         }
         map.end()
     }
@@ -201,6 +235,7 @@ impl Definitions {
         let (mut parts, mut total_bytes) = (BTreeMap::<usize, Vec<&Definition>>::new(), 0);
         for it in self.of(kind) {
             total_bytes += it.documents.iter().map(|key| it.text(key).len()).sum::<usize>();
+            total_bytes += it.pin.as_ref().map_or(0, |pin| pin.text.len());
             parts.entry(total_bytes / EXPORT_FILE_DOCUMENTS_MAX_BYTES).or_default().push(it);
         }
         parts.into_values().collect()

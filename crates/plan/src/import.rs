@@ -76,7 +76,8 @@ pub fn import(
     let (templates, outputs): (Vec<_>, Vec<_>) = documents.iter().partition(|it| template::is_template(&it.node));
     let (listings, outputs): (Vec<_>, Vec<_>) = outputs.into_iter().partition(|it| deployed::is_listing(&it.node));
     if let ([], [listing, ..]) = (&templates[..], &listings[..]) {
-        let problem = "it has only the names of a stack's resources; add the output of `aws cloudformation get-template`";
+        let problem =
+            "it has only the names of a stack's resources; add the output of `aws cloudformation get-template`";
         return Err(listing.origin(&listing.node).error(problem));
     }
     let deployed = Deployed::read(&listings, report)?;
@@ -84,7 +85,8 @@ pub fn import(
     let mut resources = cli_output::resources(&outputs, report)?;
     let relocation = Relocation::new(options, &resources)?;
     let complete = |error| template::add_missing_values(error, &templates, &deployed, options, &relocation);
-    let (defined, invented) = template::resources(&templates, &deployed, options, &relocation, report).map_err(complete)?;
+    let (defined, invented) =
+        template::resources(&templates, &deployed, options, &relocation, report).map_err(complete)?;
     resources.extend(defined);
     if resources.is_empty() {
         return Err(Error::Argument { flag: "SOURCE", problem: why_empty(&templates, report) });

@@ -42,6 +42,7 @@ pub mod message;
 pub mod output;
 pub mod parse;
 mod parse_generic;
+pub mod pins;
 pub mod plan;
 pub mod quota;
 pub mod references;

@@ -7,8 +7,11 @@ use bascule_cli_io::inputs::yaml::{self, Node, Value};
 use bascule_cli_io::inputs::{self, Problem};
 use bascule_cli_io::limits::DOCUMENT_MAX_BYTES;
 
+use crate::catalog::VALIDATOR;
+use crate::catalog::schemas::SCHEMA;
 use crate::generic::Definition;
 use crate::parse::check_pattern;
+use crate::pins::{PINNED_SCHEMA, SCHEMA_VERSION, VersionContent};
 use crate::resource_type::ResourceType;
 use crate::secret::SecretReference;
 use crate::values::PatternText;
@@ -29,7 +32,9 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
     let documents: Vec<(&str, String)> = documents.map(|it| (it.name, format!("{}File", it.name))).collect();
     let mut keys: Vec<&str> = members.iter().map(|it| it.name).collect();
     keys.extend(documents.iter().map(|(_, file_key)| file_key.as_str()));
+    keys.extend((*kind == VALIDATOR).then_some(PINNED_SCHEMA));
     item.check_keys(&keys)?;
+    let mut pin = None;
     let (mut entries, mut files, mut secrets) = (Vec::new(), Vec::new(), Vec::new());
     for entry in item.children().iter().filter(|it| !it.is_null()) {
         let text = |key: &str, text| Node { line: entry.line, key: key.to_owned(), value: Value::Text(text) };
@@ -40,6 +45,10 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
             let (path, content) = document_file(entry, folder)?;
             entries.push(text(key, content));
             files.push(path);
+        } else if entry.key == PINNED_SCHEMA {
+            let schema = pinned_schema(item, entry, folder)?;
+            pin = Some(VersionContent::of(&schema));
+            files.extend(schema.files);
         } else if let Some(member) = members.iter().find(|it| it.is_secret && it.name == entry.key) {
             secrets.push((member.name, secret_reference(entry, folder)?));
         } else if documents.iter().map(|it| it.0).chain(["EventPattern", "Policy"]).any(|key| key == entry.key) {
@@ -57,8 +66,19 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
     (kind.check)(item)?;
     item.get("EventPattern").into_iter().try_for_each(check_pattern)?;
     let mut definition = Definition::new(kind, kind.operations.create.empty().decode_json(&settings)?, None);
-    (definition.secrets, definition.files) = (secrets, files);
+    (definition.secrets, definition.files, definition.pin) = (secrets, files, pin);
     Ok(definition)
+}
+
+/// Reads a validator's pinned version as a schema without a name, so that it has the same forms as one.
+fn pinned_schema(validator: &Node, entry: &Node, folder: &Path) -> Result<Definition, Problem> {
+    if validator.get(SCHEMA_VERSION).is_some() {
+        return Err(Problem::new(entry.line, format!("`{PINNED_SCHEMA}` cannot be combined with `{SCHEMA_VERSION}`")));
+    }
+    entry.check_keys(&["Type", "Content", "ContentFile"])?;
+    let unnamed = |key: &str| Node { line: entry.line, key: key.to_owned(), value: Value::Text("-".to_owned()) };
+    let entries = [entry.children(), &["RegistryName", "SchemaName"].map(unnamed)].concat();
+    resource(&SCHEMA, &Node { line: entry.line, key: entry.key.clone(), value: Value::Map(entries) }, folder)
 }
 
 fn document_file(entry: &Node, folder: &Path) -> Result<(PathBuf, String), Problem> {

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use bascule_api::admin::v1::QuotaValues;
 use bascule_api::iam::v1::{Account, ControlPolicy, Organization, OrganizationalUnit, Policy, Role, User};
+use bascule_api::v1::Warning;
 use bascule_cli_io::error::Error;
 
 use crate::catalog::RESOURCE_TYPES;
@@ -16,7 +17,7 @@ use crate::references::Named;
 use crate::resource::{FileResource, SetupSection, StringKind, compact};
 use crate::target::TargetDocument as Target;
 use crate::values::PatternText;
-use crate::{Setup, quota};
+use crate::{Setup, pins, quota};
 
 /// The bus that always exists.
 const DEFAULT_BUS: &str = "default";
@@ -167,6 +168,8 @@ pub struct ApplyPlan {
     pub referred: Vec<Named>,
     /// Warnings about buses that were taken for references.
     pub assumptions: Vec<String>,
+    /// Warnings about settings that may mean something else in this cluster than where they were written.
+    pub unportable: Vec<Warning>,
 }
 
 /// Options for pruning resources and for rewriting secrets. Changed secrets cannot be detected by comparison.
@@ -277,6 +280,11 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
     for it in RESOURCE_TYPES.iter().flat_map(|kind| wanted.generic.of(kind)) {
         let mut changes = changed_fields(live.generic.find(it).map(Definition::comparable).as_ref(), &it.comparable());
         check_mutable(it.kind.noun, &it.name, &changes, |key| it.kind.can_change(key))?;
+        if let Some(changes) = &mut changes {
+            let is_pinned_anew = it.pin.is_some() && !changes.iter().any(|key| key == pins::SCHEMA_VERSION);
+            changes.extend(is_pinned_anew.then(|| pins::SCHEMA_VERSION.to_owned()));
+            changes.extend((!it.older_versions.is_empty()).then(|| pins::VERSIONS.to_owned()));
+        }
         let renews = options.renew_secrets && !wanted.referred.contains(&(it.kind.title, it.name.clone()));
         if let Some(changes) = changes.as_mut().filter(|_| renews) {
             changes.extend(it.secrets.iter().map(|(key, _)| (*key).to_owned()));

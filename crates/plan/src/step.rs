@@ -35,6 +35,7 @@ mod generic;
 mod iam;
 mod organization;
 mod policy;
+mod versions;
 
 /// Whether a step is applied or only validated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,6 +66,10 @@ pub async fn execute(
         | StepResource::Unit(_)
         | StepResource::Account(_)
         | StepResource::Organization(_) => execute_organization(step, &writing, cluster).await,
+        StepResource::Generic(it) if it.pin.is_some() => Box::pin(versions::pin(step, it, &writing, cluster)).await,
+        StepResource::Generic(it) if !it.older_versions.is_empty() => {
+            Box::pin(versions::add_older(step, it, &writing, &cluster.client)).await
+        }
         StepResource::Generic(it) => generic::execute(step, it, secrets, &writing, &cluster.client).await,
         StepResource::Connection(it) => {
             connection::execute(step, it, secrets, &writing, cluster).await.map(to_warnings)

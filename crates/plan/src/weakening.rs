@@ -8,7 +8,6 @@ use bascule_api::iam::v1::{AccountState, InlinePolicy};
 use bascule_model::arn::Scope;
 use bascule_policy::DocumentKind;
 
-use crate::Setup;
 use crate::catalog::log_settings::POLICY as LOG_POLICY;
 use crate::catalog::schemas::SCHEMA;
 use crate::catalog::{ARCHIVE, LOG_GROUP, VALIDATOR, lower_size_limit, retention_days};
@@ -17,6 +16,7 @@ use crate::generic::Definition;
 use crate::plan::{ApplyStep, StepAction, StepResource};
 use crate::resource::{FileResource, MAX_SESSION_SECONDS};
 use crate::values::PatternText;
+use crate::{Setup, pins};
 
 mod connections;
 mod policies;
@@ -150,6 +150,14 @@ impl Review<'_> {
             self.add("lets invalid events pass");
         }
         let Some(old) = old else { return };
+        for validator in self.live.generic.of(&VALIDATOR).filter(|_| !new.older_versions.is_empty()) {
+            if pins::number(validator) == 0 && pins::own_schema(validator, self.home).as_ref() == Some(&new.name) {
+                self.add(format!(
+                    "validator `{}` follows a pinned version for a moment, while it is added",
+                    validator.name
+                ));
+            }
+        }
         for key in ["KmsKeyIdentifier", "KmsKeyId"] {
             self.replaced("encryption key", old.text(key), new.text(key));
         }

@@ -137,7 +137,8 @@ fn figure_tables(screen: &Screen) -> (OutputBlock, OutputBlock, Vec<RecordValue>
     sorted.sort_by(|(_, a), (_, b)| pending(b).total_cmp(&pending(a)));
     let (mut exact_rows, mut short_rows, mut records) = (Vec::new(), Vec::new(), Vec::new());
     for (name, metrics) in sorted {
-        let (mut exact, mut short, mut record) = (vec![name.clone()], vec![name.clone()], Record::new().text("Name", name));
+        let (mut exact, mut short, mut record) =
+            (vec![name.clone()], vec![name.clone()], Record::new().text("Name", name));
         for &(header, key, metric, kind) in columns {
             let value = figure(metrics, metric, kind).map(|value| (value * 10.0).round() / 10.0);
             exact.push(value.map_or_else(|| "-".to_owned(), |value| value.to_string()));
@@ -234,7 +235,8 @@ mod tests {
         let busy = metrics(&COLUMNS.map(|(_, _, metric, _)| (metric, &points[..])));
         let rows = vec![("default".to_owned(), busy.clone()), ("b".repeat(256), busy)];
         let queues = vec![(Queue { name: "q".repeat(80), ..Queue::default() }, QueueCounts::default())];
-        let read = Screen { time: Millis(0), level: Level::Bus, cluster: None, rows, queues, notes: vec!["n ".repeat(99)] };
+        let read =
+            Screen { time: Millis(0), level: Level::Bus, cluster: None, rows, queues, notes: vec!["n ".repeat(99)] };
         let node = Record::new().number("Id", 1).text("Zone", &"z".repeat(63)).text("NotReadyReason", &"r ".repeat(99));
         let room = Room { width_chars: 80, height_lines: None, has_keyboard: true };
         let [OutputBlock::Block(lines)] = &screen(&read, room).parts[..] else { panic!() };
@@ -254,7 +256,8 @@ mod tests {
             metrics(&[("MatchedEvents", &[(30, 1.0)]), (latency, &[(10, 9.0)]), ("PendingEvents", &[(30, 7.0)])]);
         let rows = [("calm", calm), ("late\u{1b}", late), ("denied", GetMetricDataResponse::default())];
         let rows = rows.map(|(name, metrics)| (name.to_owned(), metrics)).to_vec();
-        let read = Screen { time: Millis(0), level: Level::Rule, cluster: None, rows, queues: Vec::new(), notes: Vec::new() };
+        let read =
+            Screen { time: Millis(0), level: Level::Rule, cluster: None, rows, queues: Vec::new(), notes: Vec::new() };
         let shown = screen(&read, Room { width_chars: 80, height_lines: None, has_keyboard: false });
         let text = |format| {
             let mut bytes = Vec::new();

@@ -21,7 +21,7 @@ use bascule_plan::plan::{ApplyPlan as Steps, ApplyStep, PlanOptions, StepAction,
 use bascule_plan::secret::Secrets;
 use bascule_plan::step::{ApplyMode, execute};
 use bascule_plan::validation::{error_summary, validate};
-use bascule_plan::{OverwriteMode, Setup, references, report, weakening};
+use bascule_plan::{OverwriteMode, Setup, pins, references, report, weakening};
 
 use crate::verbs::{CliContext, CliOutcome, streaming};
 
@@ -81,8 +81,10 @@ impl FolderArgs {
         let live = current::read(client, Some(&wanted)).await?;
         let home = live.cluster.home.as_ref();
         let assumptions = references::assumption_warnings(&wanted, &live.setup);
-        let wanted = references::resolve(wanted.with_placeholders(&live.cluster.ids), &live.setup, home);
-        let mut plan = Steps { assumptions, ..plan(&wanted, &live.setup, options)? };
+        let mut wanted = references::resolve(wanted.with_placeholders(&live.cluster.ids), &live.setup, home);
+        let unportable = pins::numbered_anew(&wanted, &live.setup, home);
+        Box::pin(pins::resolve(&mut wanted, &live.setup, &live.cluster.client, home)).await?;
+        let mut plan = Steps { assumptions, unportable, ..plan(&wanted, &live.setup, options)? };
         if plan.steps.iter().any(|step| step.action == StepAction::Delete) {
             listing.check_prune()?;
         }
@@ -187,7 +189,8 @@ fn report_steps(
         warning_message: message.clone(),
         ..Warning::default()
     });
-    CliOutcome::done(steps(plan, statuses, &warnings)).with_warnings(&skipped.chain(assumed).collect::<Vec<_>>())
+    let all: Vec<Warning> = skipped.chain(assumed).chain(plan.unportable.iter().cloned()).collect();
+    CliOutcome::done(steps(plan, statuses, &warnings)).with_warnings(&all)
 }
 
 fn done(step: &ApplyStep) -> &'static str {

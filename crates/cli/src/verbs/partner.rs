@@ -46,7 +46,8 @@ commands! {
 /// Refuses a private key here, so that it is not sent.
 fn keys(flag: &'static str, arguments: Vec<String>, inputs: &mut Inputs) -> Result<Vec<String>, Error> {
     // The id of an access key stays an id, even if a file is named after it.
-    let read = |it: String| if it.contains(['.', '/']) { document(flag, it, inputs) } else { free_text(flag, it, inputs) };
+    let read =
+        |it: String| if it.contains(['.', '/']) { document(flag, it, inputs) } else { free_text(flag, it, inputs) };
     let keys = arguments.into_iter().map(read).collect::<Result<Vec<_>, _>>()?;
     if keys.iter().any(|key| key.contains("PRIVATE KEY") || key.starts_with("whsk_")) {
         let problem = "this is a private key; give its public key, which `openssl pkey -pubout` prints".to_owned();

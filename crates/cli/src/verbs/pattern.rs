@@ -9,11 +9,11 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 
 use bascule_api::v1::{ListRulesRequest, Rule, TestEventPatternRequest};
-use bascule_cli_io::inputs::argument;
 use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::inputs::Inputs;
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::inputs::events::Events;
 use bascule_cli_io::inputs::pattern::locate;
 use bascule_cli_io::limits::{EVENTS_TESTED_MAX_COUNT, PAGE_MAX_COUNT};

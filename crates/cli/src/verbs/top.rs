@@ -75,7 +75,12 @@ pub async fn run(top: Top, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     Ok(CliOutcome { exit, ..CliOutcome::done(CommandOutput::already_streamed()) })
 }
 
-async fn refresh(top: &Top, client: &ApiClient, keyboard: Option<&Keyboard>, ctx: &mut CliContext) -> Result<Exit, Error> {
+async fn refresh(
+    top: &Top,
+    client: &ApiClient,
+    keyboard: Option<&Keyboard>,
+    ctx: &mut CliContext,
+) -> Result<Exit, Error> {
     let mut left = top.count.unwrap_or(u64::MAX);
     loop {
         keyboard.inspect(|keyboard| keyboard.take());

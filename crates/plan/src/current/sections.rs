@@ -7,10 +7,10 @@ use bascule_api::v1::{DescribeEventBusRequest, DescribeQueueRequest};
 use bascule_cli_io::error::Error;
 
 use crate::caller::{self, ApplyIdentity};
-use crate::catalog::RESOURCE_TYPES;
+use crate::catalog::{RESOURCE_TYPES, VALIDATOR};
 use crate::current::{CurrentSetup, generic, iam, organization};
 use crate::values::PatternText;
-use crate::{Setup, ids};
+use crate::{Setup, ids, pins};
 
 /// Why access keys are never exported.
 const KEYS_LEFT_OUT: &str = "their secrets cannot be read; create new keys with `bascule key create`";
@@ -36,6 +36,9 @@ pub struct Omission {
 pub(super) async fn read(live: CurrentSetup, folder: Option<&Setup>) -> Result<CurrentSetup, Error> {
     let mut reader = SectionReader { live, folder };
     reader.generic_resources().await?;
+    if folder.is_none() {
+        reader.pinned_versions().await?;
+    }
     if reader.needs(Setup::has_optional_sections) {
         reader.ids().await?;
         reader.organization().await?;
@@ -97,6 +100,27 @@ impl SectionReader<'_> {
             match self.omit_if_denied(kind.plural, read)? {
                 Some(all) => all.into_iter().for_each(|definition| self.live.setup.generic.insert(definition)),
                 None => self.live.setup.generic.omitted.push(kind),
+            }
+        }
+        Ok(())
+    }
+
+    /// Replaces the numbers of pinned versions with their content, which means the same in every cluster.
+    async fn pinned_versions(&mut self) -> Result<(), Error> {
+        let CurrentSetup { setup, cluster, left_out, .. } = &mut self.live;
+        let mut versions = pins::Versions::new(&cluster.client);
+        for validator in setup.generic.of(&VALIDATOR).filter(|it| pins::number(it) > 0).cloned().collect::<Vec<_>>() {
+            let Some(schema) = pins::own_schema(&validator, cluster.home.as_ref()) else { continue };
+            match versions.content(&schema, pins::number(&validator)).await {
+                Err(error) if error.reason() == Some(Reason::AccessDenied) => left_out.push(Omission {
+                    what: format!("the version that validator `{}` pins, except for its number", validator.name),
+                    why: bascule_cli_io::explain::explain(&error).why,
+                }),
+                content => {
+                    let mut validator = validator.with_version(0)?;
+                    validator.pin = Some(content?);
+                    setup.generic.insert(validator);
+                }
             }
         }
         Ok(())

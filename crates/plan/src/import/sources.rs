@@ -36,7 +36,12 @@ impl SourceDocument {
 ///
 /// # Errors
 /// A file is unreadable, too large, or neither JSON nor YAML.
-pub fn read(sources: &[PathBuf], out: Option<&Path>, inputs: &mut Inputs, report: &mut ImportReport) -> Result<Vec<SourceDocument>, Error> {
+pub fn read(
+    sources: &[PathBuf],
+    out: Option<&Path>,
+    inputs: &mut Inputs,
+    report: &mut ImportReport,
+) -> Result<Vec<SourceDocument>, Error> {
     let mut pending: Vec<PathBuf> = sources.iter().rev().map(|path| inputs::resolve(path)).collect();
     let mut seen: BTreeSet<PathBuf> = out.and_then(|out| out.canonicalize().ok()).into_iter().collect();
     let (mut documents, mut used_bytes) = (Vec::new(), 0);

@@ -56,7 +56,17 @@ impl<'a> Deployment<'a> {
         relocation: &'a Relocation,
     ) -> Result<Self, Error> {
         let (exports, used_parameters, used_bytes, invented) = Default::default();
-        let mut deployment = Self { options, relocation, templates, deployed, invented, exports, used_parameters, used_bytes, missing: None };
+        let mut deployment = Self {
+            options,
+            relocation,
+            templates,
+            deployed,
+            invented,
+            exports,
+            used_parameters,
+            used_bytes,
+            missing: None,
+        };
         for &template in templates {
             check_transforms(template)?;
             for output in template.node.items("Outputs") {

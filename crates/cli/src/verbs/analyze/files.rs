@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::Args;
 
 use bascule_api::iam::v1::{AccessExample, AccessFinding, CheckPolicyRequest, ContextEntry};
-use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::inputs::location::policy_message;
 use bascule_cli_io::inputs::time;
 use bascule_model::arn::{Arn, Scope};

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
 
-use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::inputs::Inputs;
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::output::{policy, policy_warning};
 use bascule_policy::lint::findings;
 use bascule_policy::{DocumentKind, Policy};

@@ -5,8 +5,8 @@ use std::path::PathBuf;
 use clap::{ArgGroup, Args};
 
 use bascule_api::v1::{CheckEventRequest, GetDiscoveredSchemaRequest};
-use bascule_cli_io::inputs::argument;
 use bascule_cli_io::error::Error;
+use bascule_cli_io::inputs::argument;
 use bascule_cli_io::inputs::events::Events;
 use bascule_cli_io::inputs::{Inputs, json};
 use bascule_cli_io::limits::{EVENTS_CHECKED_MAX_COUNT, EVENTS_INFERRED_MAX_COUNT};

@@ -56,7 +56,8 @@ impl Argument {
     fn all(command: &Command, path: &[String]) -> Vec<Self> {
         let own = command.get_arguments().filter(|arg| arg.get_action().takes_values());
         let own = own.map(|arg| Self { command: command.clone(), path: path.to_vec(), arg: arg.clone() });
-        let below = command.get_subcommands().flat_map(|it| Self::all(it, &[path, &[it.get_name().to_owned()]].concat()));
+        let below =
+            command.get_subcommands().flat_map(|it| Self::all(it, &[path, &[it.get_name().to_owned()]].concat()));
         own.chain(below).collect()
     }
 

@@ -62,8 +62,10 @@ impl<'a> TemplateEvaluator<'a> {
             },
         };
         let Some(outside) = outside else { return Ok(None) };
-        let place = if outside.service == "s3" { ":".to_owned() } else { format!("{}:{account}", relocation.source_region) };
-        let arn = format!("arn:{}:{}:{place}:{}{name}", relocation.destination.partition(), outside.service, outside.prefix);
+        let place =
+            if outside.service == "s3" { ":".to_owned() } else { format!("{}:{account}", relocation.source_region) };
+        let arn =
+            format!("arn:{}:{}:{place}:{}{name}", relocation.destination.partition(), outside.service, outside.prefix);
         Ok(match attribute {
             "Ref" if outside.ref_is_arn => Some(arn),
             "Ref" | "Name" | "TopicName" => Some(name),
@@ -132,5 +134,8 @@ impl<'a> TemplateEvaluator<'a> {
 
 /// Whether the attribute is the resource's own ARN.
 fn is_arn(kind: &str, attribute: &str) -> bool {
-    matches!((kind, attribute), (_, "Arn") | ("AWS::SNS::Topic", "TopicArn") | (ALIAS, "AliasArn") | (VERSION, "FunctionArn"))
+    matches!(
+        (kind, attribute),
+        (_, "Arn") | ("AWS::SNS::Topic", "TopicArn") | (ALIAS, "AliasArn") | (VERSION, "FunctionArn")
+    )
 }

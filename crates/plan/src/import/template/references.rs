@@ -118,10 +118,14 @@ impl<'a> TemplateEvaluator<'a> {
         let (id, attribute) = path.split_once('.').unwrap_or((path, "Ref"));
         let unknown = |kind: &str| {
             let other_ways = match matches!(attribute, "Ref" | "Arn") && !self.deployment.options.invents_arns {
-                true => ". Or add the output of `aws cloudformation describe-stack-resources`, or for the emulator --invent-arns",
+                true => {
+                    ". Or add the output of `aws cloudformation describe-stack-resources`, or for the emulator --invent-arns"
+                }
                 false => "",
             };
-            unsupported(format!("`{path}` ({kind}) exists only in AWS; --parameter '{path}=VALUE' replaces it{other_ways}"))
+            unsupported(format!(
+                "`{path}` ({kind}) exists only in AWS; --parameter '{path}=VALUE' replaces it{other_ways}"
+            ))
         };
         let Some(resource) = self.entry("Resources", id) else {
             return match self.is_sam_generated(id) {

@@ -43,9 +43,7 @@ const DEPLOYED: [(&str, &str, &str); 13] = [
 ];
 
 fn summaries() -> Vec<Value> {
-    let one = |(id, kind, physical): (&str, &str, &str)| {
-        json!({"LogicalResourceId": id, "ResourceType": format!("AWS::{kind}"), "PhysicalResourceId": physical})
-    };
+    let one = |(id, kind, physical): (&str, &str, &str)| json!({"LogicalResourceId": id, "ResourceType": format!("AWS::{kind}"), "PhysicalResourceId": physical});
     DEPLOYED.map(one).to_vec()
 }
 
@@ -69,7 +67,8 @@ fn inventing(options: &mut ImportOptions) {
 #[test]
 fn names_come_from_the_stack_or_are_invented() {
     let (lambda, invented) = ("lambda:eu-west-1:111122223333:function:shop", "lambda:eu-west-1:000000000000:function");
-    let listings = [described("shop"), json!({"StackResourceSummaries": summaries()}).to_string(), json!(summaries()).to_string()];
+    let listings =
+        [described("shop"), json!({"StackResourceSummaries": summaries()}).to_string(), json!(summaries()).to_string()];
     for (value, real, made_up) in [
         ("!GetAtt Plain.Arn", &*format!("{lambda}-Plain-A1\""), &*format!("{invented}:Plain-invented\"")),
         ("!Ref Plain", "[\"shop-Plain-A1\"]", "[\"Plain-invented\"]"),
@@ -84,7 +83,11 @@ fn names_come_from_the_stack_or_are_invented() {
         ("!GetAtt Bucket.Arn", "arn:aws:s3:::shop-bucket-a1", "arn:aws:s3:::bucket-invented"),
         ("!GetAtt Key.Arn", "skipped: Rule: `Key.Arn`", "kms:eu-west-1:000000000000:key/Key-invented"),
         ("!GetAtt Bucket.DomainName", "skipped: Rule: `Bucket.DomainName`", "skipped: Rule: `Bucket.DomainName`"),
-        ("a", &format!("Arn: arn:aws:{lambda}-Worker-A1:live\n"), &format!("Arn: arn:aws:{invented}:Worker-invented:live\n")),
+        (
+            "a",
+            &format!("Arn: arn:aws:{lambda}-Worker-A1:live\n"),
+            &format!("Arn: arn:aws:{invented}:Worker-invented:live\n"),
+        ),
         ("a", "Name: shop-Queue-A1\n", "Name: Queue\n"),
         ("a", "Name: shop-Rule-A1\n", "Name: Rule\n"),
         ("a", "Name: shop-WorkerOrder-A1\n", "note: Worker: its name `Worker-invented` is invented"),
@@ -112,7 +115,10 @@ fn a_listing_must_fit_its_template() {
         (&[("t.yaml", template), ("r.json", shop), ("o.json", other)], "error: 2 listed stacks have a resource"),
         (&[("other.yaml", template), ("r.json", shop), ("o.json", other)], "function:other-Worker-A1"),
         (&[("t.yaml", template), ("r.json", shop), ("o.json", &elsewhere)], "error: one account and region at a time"),
-        (&[("t.yaml", template), ("o.json", &elsewhere)], "error: is in region eu-west-2, but --source-region is eu-west-1"),
+        (
+            &[("t.yaml", template), ("o.json", &elsewhere)],
+            "error: is in region eu-west-2, but --source-region is eu-west-1",
+        ),
         (&[("t.yaml", template), ("r.json", &failed)], "`Worker.Arn` (AWS::Serverless::Function) exists only in AWS"),
         (&[("t.yaml", template), ("r.json", &retyped)], "Name: Queue\n"),
         (&[("t.yaml", template), ("r.json", r#"{"StackResources":[{}]}"#)], "error: `LogicalResourceId` is missing"),
