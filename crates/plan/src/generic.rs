@@ -7,6 +7,7 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use bascule_api::fields::Fields;
 use bascule_api::json::{Style, Times, Value};
+use bascule_api::v1::CreateValidatorRequest;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::limits::EXPORT_FILE_DOCUMENTS_MAX_BYTES;
 use bascule_cli_io::output::yaml::Verbatim;
@@ -82,10 +83,9 @@ impl Definition {
     ///
     /// # Errors
     /// Fails like [`Self::request`].
-    pub fn with_version(&self, number: u32) -> Result<Self, Error> {
-        let mut request = self.request(&Secrets::default())?;
-        request.set_number("schema_version", number.into());
-        Ok(Self::new(self.kind, request, None))
+    pub fn with_version(&self, schema_version: u32) -> Result<Self, Error> {
+        let request = CreateValidatorRequest { schema_version, ..self.request(&Secrets::default())?.message() };
+        Ok(Self::new(self.kind, Fields::of(&request), None))
     }
 
     /// A schema with another type and content.

@@ -1,4 +1,8 @@
 //! One screen of `bascule top`: the cluster's problems and nodes, then a row of figures for each bus or rule, and each queue.
+//!
+//! In: what was read, and the room for it.
+//! Out: a table that fits, a wide one, and JSON.
+//! Never: shortens a name, or shows an unknown figure as zero.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -1,4 +1,8 @@
 //! `bascule top`: shows the nodes, the rates and backlogs of buses or rules, and the queues, and refreshes them.
+//!
+//! In: the cluster's status and metrics, the size of the terminal, and the key `q`.
+//! Out: one screen for each interval.
+//! Never: stops because a call fails, or leaves the terminal's settings changed.
 
 use std::future::pending;
 use std::time::Duration;

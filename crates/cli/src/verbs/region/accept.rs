@@ -56,10 +56,10 @@ pub(super) async fn run(mut it: Accept, ctx: &mut CliContext) -> Result<CliOutco
         (None, text) if text == STDIN => ctx.inputs.read_text("TOKEN", Path::new(STDIN))?,
         (None, text) => text,
     };
+    it.pattern = document(ctx, "--pattern", it.pattern.as_deref())?;
     let invalid = |error: bascule_pki::Error| Error::Argument { flag: "TOKEN", problem: error.to_string() };
     let token = find_token(&text).map_err(invalid)?;
     let (region, text) = (token.from_region.as_str(), token.encode().map_err(invalid)?);
-    it.pattern = document(ctx, "--pattern", it.pattern.as_deref())?;
 
     let client = ctx.connector.connect().await?;
     // A dry run comes first, so that a token that would be refused changes no setting.

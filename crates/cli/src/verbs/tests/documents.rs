@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::{Arg, Command, CommandFactory, Parser};
+use futures_util::future::join_all;
 
 use bascule_cli_io::error::Error;
 
@@ -34,17 +35,24 @@ const NOT_DOCUMENTS: [&str; 12] = [
     "certificate",
 ];
 
-/// What a command needs besides its required arguments.
+/// The other arguments, where `a` for each required one will not do.
 const NEEDS: &[(&str, &str)] = &[
     ("analyze change file", "--for a"),
-    ("connection create --policy", "--no-login"),
+    ("authz simulate --policy", "user/a --action a:b"),
+    ("connection create --policy", "a --no-login"),
     ("event put --detail", "--source s --detail-type t"),
-    ("pattern test --event", "--pattern {}"),
-    ("pattern test --events", "--pattern {}"),
+    ("pattern test --event", r#"--pattern {"a":[1]}"#),
+    ("pattern test --events", r#"--pattern {"a":[1]}"#),
     ("pattern test --pattern", "--event {}"),
-    ("target put --input", "--id i --arn arn:a"),
-    ("target put --input-template", "--id i --arn arn:a"),
+    ("policy version create --document", "arn:aws:iam::000000000000:policy/a"),
+    ("region link accept --pattern", "token"),
+    ("schedule create --input", "a --expression e --target-arn arn:a --role-arn arn:r"),
+    ("target put --input", "--rule r --id i --arn arn:a"),
+    ("target put --input-template", "--rule r --id i --arn arn:a"),
 ];
+
+/// This one first makes a call that the mock lacks. It shares its code with `schedule create`.
+const NOT_REACHED: &str = "schedule update --input";
 
 struct Argument {
     command: Command,
@@ -72,21 +80,22 @@ impl Argument {
     /// The command line with `value` for this argument, and something for each other one that it needs.
     fn line(&self, value: &str) -> Vec<String> {
         let mut words = [&["bascule".to_owned()], &self.path[..]].concat();
-        for arg in self.command.get_arguments().filter(|arg| arg.is_required_set() || **arg == self.arg) {
+        let needs = NEEDS.iter().find(|(name, _)| *name == self.name()).map(|(_, others)| others.split(' '));
+        let is_given = |arg: &&Arg| **arg == self.arg || (arg.is_required_set() && needs.is_none());
+        for arg in self.command.get_arguments().filter(is_given) {
             let choice = arg.get_possible_values().first().map(|it| it.get_name().to_owned());
             let other = if takes_json(arg) { document(&self.name()).to_owned() } else { "a".to_owned() };
             let value = if *arg == self.arg { value.to_owned() } else { choice.unwrap_or(other) };
             words.push(arg.get_long().map_or_else(|| value.clone(), |long| format!("--{long}={value}")));
         }
-        let needs = NEEDS.iter().filter(|(name, _)| *name == self.name()).flat_map(|(_, more)| more.split(' '));
-        words.into_iter().chain(needs.map(str::to_owned)).collect()
+        words.into_iter().chain(needs.into_iter().flatten().map(str::to_owned)).collect()
     }
 
     async fn run(&self, value: &str, stdin: &str) -> Result<Outcome, String> {
         let arguments = CliArgs::try_parse_from(self.line(value)).map_err(|error| format!("add to NEEDS: {error}"))?;
         let format = arguments.output;
         let (ended, seen, _) = run_parsed(arguments, stdin, Arc::new(|_| None)).await;
-        let is_unreadable = matches!(ended, Err(Error::Unreadable { .. }));
+        let is_unreadable = matches!(&ended, Err(Error::Unreadable { path, .. }) if path != Path::new("a"));
         let seen = seen.concat();
         let (is_sent, has_byte_order_mark) = (seen.contains(MARK), seen.contains("feff}"));
         Ok(Outcome { exit: render_result(ended, format).1, is_unreadable, is_sent, has_byte_order_mark })
@@ -119,10 +128,11 @@ fn document(name: &str) -> &'static str {
     }
 }
 
-async fn check(it: &Argument, folder: &Path) -> Result<(), String> {
+async fn check(it: &Argument) -> Result<(), String> {
+    let folder = tempfile::tempdir().unwrap();
     let (text, is_json) = (document(&it.name()), takes_json(&it.arg));
     let marked = format!("\u{feff}{text}\r\n");
-    let [file, wide, missing] = ["a", "b", "missing.json"].map(|name| folder.join(name).display().to_string());
+    let [file, wide, missing] = ["a", "b", "missing.json"].map(|name| folder.path().join(name).display().to_string());
     fs::write(&file, &marked).unwrap();
     fs::write(&wide, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
     let expected = it.run(text, "").await?;
@@ -139,7 +149,7 @@ async fn check(it: &Argument, folder: &Path) -> Result<(), String> {
     }
     // The mock lacks some operations. This shows that the command gets as far as reading its argument.
     for (value, is_file) in [(format!("@{missing}"), true), (missing, is_json)] {
-        if it.run(&value, "").await?.is_unreadable != is_file {
+        if it.run(&value, "").await?.is_unreadable != is_file && it.name() != NOT_REACHED {
             return Err(format!("is `{value}` a file? Expected {is_file}"));
         }
     }
@@ -148,18 +158,22 @@ async fn check(it: &Argument, folder: &Path) -> Result<(), String> {
 
 #[tokio::test]
 async fn every_document_can_be_inline_or_in_a_file() {
-    let (folder, mut failures, mut count) = (tempfile::tempdir().unwrap(), Vec::new(), 0);
-    for it in Argument::all(&CliArgs::command(), &[]) {
+    let is_document = |it: &Argument| takes_json(&it.arg) || FREE_TEXT.contains(&it.name().as_str());
+    let (documents, others): (Vec<_>, Vec<_>) =
+        Argument::all(&CliArgs::command(), &[]).into_iter().partition(is_document);
+    let checked = documents.iter().zip(join_all(documents.iter().map(|it| Box::pin(check(it)))).await);
+    let mut failures: Vec<_> =
+        checked.filter_map(|(it, result)| Some(format!("{}: {}", it.name(), result.err()?))).collect();
+    for it in others {
         let names = it.arg.get_value_names().unwrap_or_default().iter().map(ToString::to_string).collect::<String>();
-        let is_only_file = it.flag().ends_with("-file") || NOT_DOCUMENTS.contains(&it.flag().as_str());
-        if takes_json(&it.arg) || FREE_TEXT.contains(&it.name().as_str()) {
-            count += 1;
-            failures.extend(Box::pin(check(&it, folder.path())).await.err().map(|why| format!("{}: {why}", it.name())));
-        } else if names.contains("JSON") || help(&it.arg).contains("@FILE") || names.contains("FILE") && !is_only_file {
+        let is_only_file = it.flag().ends_with("-file")
+            || NOT_DOCUMENTS.contains(&it.flag().as_str())
+            || ["backup", "debug"].iter().any(|noun| it.name().starts_with(noun));
+        if names.contains("JSON") || help(&it.arg).contains("@FILE") || (names.contains("FILE") && !is_only_file) {
             failures.push(format!("{}: say `JSON, a file, or `-` for stdin` in its help, or list it here", it.name()));
         }
     }
-    assert!(failures.is_empty() && count > 50, "of {count}:\n{}", failures.join("\n"));
+    assert!(failures.is_empty() && documents.len() > 50, "of {}:\n{}", documents.len(), failures.join("\n"));
 }
 
 #[tokio::test]
