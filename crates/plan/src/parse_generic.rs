@@ -63,6 +63,11 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
     if let Some(missing) = members.iter().find(|it| kind.is_required(it) && !is_given(it.name)) {
         return Err(Problem::missing_key(item.line, missing.name));
     }
+    // An update would take an empty list for "unchanged", and so never reach what the file says.
+    let mut required = members.iter().filter(|it| kind.is_required(it)).filter_map(|it| item.get(it.name));
+    if let Some(empty) = required.find(|it| matches!(&it.value, Value::List(items) if items.is_empty())) {
+        return Err(Problem::new(empty.line, format!("`{}` is empty", empty.key)).with_hint("give at least one"));
+    }
     (kind.check)(item)?;
     item.get("EventPattern").into_iter().try_for_each(check_pattern)?;
     let mut definition = Definition::new(kind, kind.operations.create.empty().decode_json(&settings)?, None);

@@ -38,6 +38,12 @@ pub fn named(home: Option<&Scope>, reference: &str) -> Option<Named> {
     let queue = arn.queue_name().ok()?.map(|name| ("queue", name.to_string()));
     let bus = arn.bus_name().ok()?.map(|name| (BUS, name.to_string()));
     queue.or(bus).or_else(|| {
+        // CloudWatch Logs puts a colon before the name, and may put `:*` after that of a group.
+        if arn.service() == "logs" {
+            let mut parts = arn.resource().split(':');
+            let (arn_type, name) = (parts.next()?, parts.next()?);
+            return Some((RESOURCE_TYPES.iter().find(|kind| kind.arn_type == arn_type)?.title, name.to_owned()));
+        }
         // A response is built in, though its ARN looks like that of a service destination.
         let (arn_type, rest) =
             arn.resource().split_once('/').filter(|_| !arn.resource().starts_with("target/response/"))?;

@@ -10,11 +10,13 @@ use bascule_policy::decide::Consent;
 use bascule_policy::request::{Principal, PrincipalKind, Resource, Value, Values};
 use bascule_policy::{DocumentKind, Layers, Policy, Request, decide};
 
-use crate::catalog::DESTINATION;
+use crate::catalog::schedules::SCHEDULE;
+use crate::catalog::{DESTINATION, RESOURCE_TYPES, regions};
 use crate::forecast::{Forecast, name_of};
+use crate::generic::Definition;
 use crate::ids;
 use crate::plan::{ApplyStep, StepAction, StepResource};
-use crate::references::Named;
+use crate::references::{BUS, Named};
 use crate::resource::SetupSection;
 
 const EVENTS_SERVICE: &str = "events.amazonaws.com";
@@ -44,6 +46,7 @@ impl Forecast<'_> {
                 .unusable_role(it.role_arn(), bus, rule)
                 .or_else(|| self.missing_destination(it.arn()))
                 .or_else(|| self.leaves_region(bus, it.arn())),
+            StepResource::Generic(it) => self.missing_dependency(it),
             StepResource::Role(it) => self.wrong_path(&it.wanted.permissions_boundary),
             StepResource::User(it) => self.wrong_path(&it.wanted.permissions_boundary).or_else(|| {
                 it.wanted.identities.iter().find_map(|identity| {
@@ -59,6 +62,35 @@ impl Forecast<'_> {
         let (title, name) = self.named(arn).filter(|(title, _)| *title == DESTINATION.title)?;
         let is_missing = self.wanted.generic.named(title, &name).is_none();
         is_missing.then(|| format!("{title} `{name}` is neither in the folder nor in the cluster"))
+    }
+
+    /// The cluster names only the first resource that it lacks, and an earlier step may create that one.
+    fn missing_dependency(&self, it: &Definition) -> Option<String> {
+        let is_region = *it.kind == regions::LINK || *it.kind == regions::ACCEPTANCE;
+        if is_region || !self.used_by(it).any(|named| self.is_created(&named)) {
+            return None;
+        }
+        // The target of a schedule need not exist yet.
+        let needed: Vec<Named> =
+            if *it.kind == SCHEDULE { Vec::from_iter(it.parent()) } else { self.used_by(it).collect() };
+        let (title, name) = needed.into_iter().find(|named| self.is_known_to_be_missing(named))?;
+        Some(format!("{title} `{name}` is neither in the folder nor in the cluster"))
+    }
+
+    /// The cluster's resources of an optional type are read only if the folder has one of them.
+    fn is_known_to_be_missing(&self, (title, name): &Named) -> bool {
+        let wanted = self.wanted;
+        match (*title, RESOURCE_TYPES.iter().find(|kind| kind.title == *title)) {
+            (BUS, _) => !wanted.buses.contains_key(name),
+            ("connection", _) => !wanted.connections.contains_key(name),
+            (_, Some(kind)) => {
+                let first = name.split('/').next().unwrap_or_default();
+                let is_automatic = kind.automatic.contains(&first) || kind.automatic_parents.contains(&first);
+                let was_read = !kind.is_optional || wanted.generic.count(kind) > 0;
+                was_read && !is_automatic && wanted.generic.named(title, name).is_none()
+            }
+            _ => false,
+        }
     }
 
     /// Checks the ARN of a role or policy that an earlier step writes, since it was matched by its name alone.

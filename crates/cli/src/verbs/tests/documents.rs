@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use clap::{Arg, Command, CommandFactory, Parser};
-use futures_util::future::join_all;
+use futures_util::future::try_join_all;
+use futures_util::{StreamExt, stream};
 
 use bascule_cli_io::error::Error;
 
@@ -135,25 +136,19 @@ async fn check(it: &Argument) -> Result<(), String> {
     let [file, wide, missing] = ["a", "b", "missing.json"].map(|name| folder.path().join(name).display().to_string());
     fs::write(&file, &marked).unwrap();
     fs::write(&wide, marked.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<u8>>()).unwrap();
-    let expected = it.run(text, "").await?;
-    if expected.is_unreadable {
-        return Err("it does not take the document inline".to_owned());
+    let mut values = vec![text.to_owned(), format!("@{missing}"), missing];
+    values.extend([format!("@{file}"), format!("file://{file}"), format!("@{wide}"), "-".to_owned()]);
+    values.extend([file, marked.clone()].into_iter().filter(|_| is_json));
+    let outcomes = try_join_all(values.iter().map(|value| Box::pin(it.run(value, &marked)))).await?;
+    // The mock lacks some operations. The missing files show that the command gets as far as reading its argument.
+    let are_unreadable = [0, 1, 2].map(|at| outcomes[at].is_unreadable);
+    if are_unreadable != [false, true, is_json] && it.name() != NOT_REACHED {
+        return Err(format!("which of {:?} are missing files? {are_unreadable:?}", &values[..3]));
     }
-    let mut spellings = vec![format!("@{file}"), format!("file://{file}"), format!("@{wide}"), "-".to_owned()];
-    spellings.extend([file, marked.clone()].into_iter().filter(|_| is_json));
-    for value in spellings {
-        let found = it.run(&value, &marked).await?;
-        if found != expected {
-            return Err(format!("`{value}` gives {found:?}, and the document itself {expected:?}"));
-        }
+    match values.iter().zip(&outcomes).skip(3).find(|(_, found)| **found != outcomes[0]) {
+        Some((value, found)) => Err(format!("`{value}` gives {found:?}, and the document itself {:?}", outcomes[0])),
+        None => Ok(()),
     }
-    // The mock lacks some operations. This shows that the command gets as far as reading its argument.
-    for (value, is_file) in [(format!("@{missing}"), true), (missing, is_json)] {
-        if it.run(&value, "").await?.is_unreadable != is_file && it.name() != NOT_REACHED {
-            return Err(format!("is `{value}` a file? Expected {is_file}"));
-        }
-    }
-    Ok(())
 }
 
 #[tokio::test]
@@ -161,7 +156,8 @@ async fn every_document_can_be_inline_or_in_a_file() {
     let is_document = |it: &Argument| takes_json(&it.arg) || FREE_TEXT.contains(&it.name().as_str());
     let (documents, others): (Vec<_>, Vec<_>) =
         Argument::all(&CliArgs::command(), &[]).into_iter().partition(is_document);
-    let checked = documents.iter().zip(join_all(documents.iter().map(|it| Box::pin(check(it)))).await);
+    let checked = stream::iter(&documents).map(|it| Box::pin(check(it))).buffered(16).collect::<Vec<_>>().await;
+    let checked = documents.iter().zip(checked);
     let mut failures: Vec<_> =
         checked.filter_map(|(it, result)| Some(format!("{}: {}", it.name(), result.err()?))).collect();
     for it in others {
