@@ -108,6 +108,7 @@ pub static WEBHOOK_SOURCE: ResourceType = ResourceType {
 
 /// Detectors of security findings.
 pub static DETECTOR: ResourceType = ResourceType {
+    limit: Some(("detectors per account", 1)),
     defaults: Some(|| {
         Fields::of(&v1::CreateDetectorRequest {
             denial_threshold: 20,
@@ -258,6 +259,7 @@ fn lost_events(action: StepAction, old: Option<&Definition>, new: &Definition) -
 pub static VALIDATOR: ResourceType = ResourceType {
     limit: Some(("validators per account", limits::ACCOUNT_VALIDATORS_LIMIT_COUNT)),
     required: &["event_bus_arn", "source", "detail_type"],
+    unique: &["EventBusArn", "Source", "DetailType"],
     defaults: Some(|| {
         Fields::of(&v1::CreateValidatorRequest { mode: v1::ValidationMode::Reject.into(), ..Default::default() })
     }),
@@ -278,6 +280,7 @@ pub static VALIDATOR: ResourceType = ResourceType {
 /// Discoverers of schemas. A stopped one stays stopped.
 pub static DISCOVERER: ResourceType = ResourceType {
     required: &["event_bus_arn"],
+    unique: &["EventBusArn"],
     not_in_files: &["state"],
     ..ResourceType::new(
         "discoverer",

@@ -27,6 +27,7 @@ use crate::references::{self, BUS, Named};
 mod limits;
 mod obstacles;
 mod region_only;
+mod uniqueness;
 
 /// What the steps so far have done.
 pub struct Forecast<'a> {
@@ -210,6 +211,7 @@ impl<'a> Forecast<'a> {
             (Reason::ValidationFailed, StepResource::Target(_, _, it)) => {
                 self.excuses_role(it.role_arn(), error) || self.excuses_route(it.arn(), error)
             }
+            (Reason::ResourceAlreadyExists, StepResource::Generic(it)) => self.excuses_duplicate(it),
             (Reason::ResourceAlreadyExists, StepResource::User(it)) => {
                 let users = self.live.users.iter().flatten().filter(|(name, _)| **name != it.wanted.user_name);
                 users.flat_map(|(_, user)| &user.identities).any(|taken| it.wanted.identities.contains(taken))
@@ -261,7 +263,7 @@ impl<'a> Forecast<'a> {
     /// The cluster checks the role after everything else about a rule or target.
     fn excuses_role(&self, arn: &str, error: &Error) -> bool {
         error.cause() == Some(Cause::RoleNotAssumable)
-            && self.named(arn).is_some_and(|role| self.done.contains_key(&role))
+            && self.named(arn).is_some_and(|named| named.0 == "role" && self.done.contains_key(&named))
     }
 
     /// Whether an earlier step writes the link that a forwarder lacks, or that does not cover it yet.

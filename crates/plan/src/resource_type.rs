@@ -37,6 +37,8 @@ pub struct ResourceType {
     /// The fields that a file must have, besides the name and the parent. For a secret, a file has a reference, and an
     /// export names a variable. List a secret that the cluster would generate, because `apply` does not show it.
     pub required: &'static [&'static str],
+    /// The keys in a file whose values, taken together, only one resource may have.
+    pub unique: &'static [&'static str],
     /// Fields that files neither hold nor change, such as a pause.
     pub not_in_files: &'static [&'static str],
     /// Fields with long JSON text. For `content`, a file may give `ContentFile` instead.
@@ -82,6 +84,7 @@ impl ResourceType {
             is_optional: true,
             limit: None,
             required: &[],
+            unique: &[],
             not_in_files: &[],
             documents: &[],
             needs_describe: false,

@@ -9,7 +9,13 @@ use bascule_tests::daemon::{Daemon, Options};
 use crate::operator::shell::{contains, sh};
 
 /// Abbreviations in the folders below.
-const WORDS: [(&str, &str); 10] = [
+const WORDS: [(&str, &str); 13] = [
+    ("$ANY", "EventBusArn: default, DetailType: '*'"),
+    (
+        "$SCHEDULE",
+        "Schedules: [{Name: s, GroupName: default, ScheduleExpression: rate(1 day), Target: {Arn: 'SQS:q', RoleArn: ",
+    ),
+    ("LOGS:", "arn:aws:logs:us-east-1:000000000000:"),
     ("SQS:", "arn:aws:sqs:us-east-1:000000000000:"),
     ("EVENTS:", "arn:aws:events:us-east-1:000000000000:"),
     ("IAM:", "arn:aws:iam::000000000000:"),
@@ -105,6 +111,37 @@ const RESOURCES: &[(&str, &str)] = &[
         "",
     ),
 ];
+
+const OTHER_TYPES: &[(&str, &str)] = &[
+    ("Validators: [{Name: a, Source: a, $ANY}, {Name: b, Source: a, $ANY}]", "validator `a` has the same"),
+    ("Validators: [{Name: a, Source: b, $ANY}, {Name: b, Source: a, $ANY}]", ""),
+    (
+        "EventBus: {Name: c}\nDiscoverers: [{DiscovererId: a, EventBusArn: c}, {DiscovererId: b, EventBusArn: c}]",
+        "same",
+    ),
+    ("Detectors: [{Name: a}, {Name: b}]", "detectors per account"),
+    (
+        "Registries: [{RegistryName: r}]\nSchemas: [{RegistryName: r, SchemaName: s, Type: OpenApi3, Content: '[]'}]",
+        "Content",
+    ),
+    ("LogGroups: [{LogGroupName: /a}]\nLogDeliveryDestinations: [{Name: a, LogGroupArn: 'LOGS:log-group:/a:*'}]", ""),
+    ("Roles: [{RoleName: a, $TRUST$SERVICE}}}]\n$SCHEDULE'IAM:role/a'}}]", "scheduler.amazonaws.com"),
+    ("Queues: [{Name: q}]\n$SCHEDULE'IAM:role/none'}}]", "role/none"),
+    (
+        "ScheduleGroups: [{Name: g}]\nRoles: [{RoleName: b, $TRUST{Service: scheduler.amazonaws.com}}}}]\n$SCHEDULE'IAM:role/b'}}]",
+        "",
+    ),
+];
+
+#[test]
+fn plan_agrees_with_apply_about_unique_settings_and_references() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    check_agreement("", &daemon, OTHER_TYPES)?;
+    let keeps_group =
+        "LogGroups: [{LogGroupName: /b}]\nLogDeliveryDestinations: [{Name: a, LogGroupArn: 'LOGS:log-group:/a'}]";
+    write_folder(&daemon, &format!("{keeps_group}\nEventBus: {{Name: c}}"))?;
+    contains(&sh(&daemon, "bascule apply d --prune", 0)?, "kept because the folder refers to them: log group `/a`")
+}
 
 #[test]
 fn plan_agrees_with_apply_about_resources() -> Outcome {

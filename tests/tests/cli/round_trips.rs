@@ -73,12 +73,6 @@ fn outcome(terminal: &Terminal, line: &str) -> Outcome<(Option<i32>, Vec<String>
 fn deploy(terminal: &Terminal, folder: &Path, flags: &str) -> Outcome<Option<String>> {
     let (plan, apply) = (format!("plan {} {flags}", folder.display()), format!("apply {} {flags}", folder.display()));
     let (planned, applied) = (outcome(terminal, &plan)?, outcome(terminal, &apply)?);
-    // As the manual says, the cluster does not look at a schema whose registry does not exist yet.
-    let has_new_registry = planned.1.iter().any(|step| step.starts_with(r#""create" "registry""#));
-    let stops_at_schema = applied.1.last().is_some_and(|step| step.starts_with(r#""create" "schema""#));
-    if has_new_registry && stops_at_schema && planned.1.starts_with(&applied.1) {
-        return Ok(Some(applied.2));
-    }
     ensure!(
         (planned.0, &planned.1) == (applied.0, &applied.1),
         "`plan` exits with {:?} after {} steps: {}\n`apply` exits with {:?} after {} steps: {}",

@@ -65,6 +65,7 @@ pub static DESTINATION: ResourceType = ResourceType {
 pub static DELIVERY: ResourceType = ResourceType {
     limit: Some(("log deliveries per account", ACCOUNT_LOG_DELIVERIES_LIMIT_COUNT)),
     required: &["delivery_source_arn", "delivery_destination_arn"],
+    unique: &["DeliverySourceArn", "DeliveryDestinationArn"],
     ..ResourceType::new(
         "log delivery",
         "log deliveries",

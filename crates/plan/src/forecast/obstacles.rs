@@ -20,6 +20,7 @@ use crate::references::{BUS, Named};
 use crate::resource::SetupSection;
 
 const EVENTS_SERVICE: &str = "events.amazonaws.com";
+const SCHEDULER_SERVICE: &str = "scheduler.amazonaws.com";
 
 /// The resources of a section once the creations and updates are applied.
 fn updated<'a, M>(wanted: &'a SetupSection<M>, live: &'a SetupSection<M>) -> impl Iterator<Item = (&'a String, &'a M)> {
@@ -46,7 +47,9 @@ impl Forecast<'_> {
                 .unusable_role(it.role_arn(), bus, rule)
                 .or_else(|| self.missing_destination(it.arn()))
                 .or_else(|| self.leaves_region(bus, it.arn())),
-            StepResource::Generic(it) => self.missing_dependency(it),
+            StepResource::Generic(it) => {
+                self.missing_dependency(it).or_else(|| self.duplicate(it)).or_else(|| self.unusable_schedule_role(it))
+            }
             StepResource::Role(it) => self.wrong_path(&it.wanted.permissions_boundary),
             StepResource::User(it) => self.wrong_path(&it.wanted.permissions_boundary).or_else(|| {
                 it.wanted.identities.iter().find_map(|identity| {
@@ -109,10 +112,22 @@ impl Forecast<'_> {
         let (home, role) = (self.home.as_ref()?, self.wanted.roles.as_ref()?.get(&name)?);
         let rule = Arn::rule(home, &BusName::parse(bus).ok()?, &RuleName::parse(rule).ok()?).to_string();
         self.wrong_path(arn).or_else(|| {
-            let is_refused = !trusts_rule(role, arn, &rule, home)?;
+            let is_refused = !trusts(role, arn, (EVENTS_SERVICE, &rule), home)?;
             is_refused.then(|| {
                 format!("the trust policy of role `{name}` does not let {EVENTS_SERVICE} assume it for `{rule}`")
             })
+        })
+    }
+
+    fn unusable_schedule_role(&self, it: &Definition) -> Option<String> {
+        let is_written = |named: &Named| *it.kind == SCHEDULE && named.0 == "role" && self.done.contains_key(named);
+        let (arn, (_, name)) = it.references().find_map(|arn| Some((arn, self.named(arn).filter(is_written)?)))?;
+        let (home, role) = (self.home.as_ref()?, self.wanted.roles.as_ref()?.get(&name)?);
+        self.wrong_path(arn).or_else(|| {
+            // A condition on the source is left to the cluster.
+            let is_plain = !role.assume_role_policy_document.to_ascii_lowercase().contains("sourcearn");
+            let is_refused = is_plain && !trusts(role, arn, (SCHEDULER_SERVICE, ""), home)?;
+            is_refused.then(|| format!("the trust policy of role `{name}` does not let {SCHEDULER_SERVICE} assume it"))
         })
     }
 
@@ -147,8 +162,8 @@ impl Forecast<'_> {
     }
 }
 
-/// Whether the role's trust policy lets the rule assume it. `None` if that depends on what only the cluster knows.
-fn trusts_rule(role: &Role, role_arn: &str, rule_arn: &str, home: &Scope) -> Option<bool> {
+/// Whether the role's trust policy lets a service assume it for a resource. `None` if that depends on what only the cluster knows.
+fn trusts(role: &Role, role_arn: &str, (service, source_arn): (&str, &str), home: &Scope) -> Option<bool> {
     let text = &role.assume_role_policy_document;
     let lower = text.to_ascii_lowercase();
     if ["orgid", "orgpaths", "time", "requestedregion", "securetransport"].iter().any(|key| lower.contains(key)) {
@@ -156,9 +171,9 @@ fn trusts_rule(role: &Role, role_arn: &str, rule_arn: &str, home: &Scope) -> Opt
     }
     let trust = [Arc::new(Policy::parse(DocumentKind::Trust, "", text).ok()?)];
     let tags: Vec<(&str, &str)> = role.tags.iter().map(|(key, value)| (key.as_str(), value.as_str())).collect();
-    let service = PrincipalKind::Service { name: EVENTS_SERVICE };
+    let service = PrincipalKind::Service { name: service };
     let context = [
-        ("aws:SourceArn", Values::One(Value::Text(rule_arn))),
+        ("aws:SourceArn", Values::One(Value::Text(source_arn))),
         ("aws:SourceAccount", Values::One(Value::Account(home.account()))),
     ];
     let request = Request {

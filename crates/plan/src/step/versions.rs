@@ -1,6 +1,7 @@
 //! Adds the versions of a schema that validators pin, and gives those validators the numbers.
 
 use bascule_api::fields::Fields;
+use bascule_api::reasons::Reason;
 use bascule_api::v1::{CreateSchemaRequest, SchemaCompatibility, UpdateSchemaRequest, Warning};
 use bascule_cli_io::client::{ApiClient, WriteArgs};
 use bascule_cli_io::error::Error;
@@ -10,7 +11,7 @@ use crate::generic::Definition;
 use crate::pins::{self, Versions};
 use crate::plan::{ApplyStep, StepAction};
 use crate::secret::Secrets;
-use crate::step::generic;
+use crate::step::{excusing, generic};
 
 /// Writes a validator whose version an earlier step adds. Until then, the rest of it is checked with the newest one.
 pub(super) async fn pin(
@@ -39,11 +40,13 @@ pub(super) async fn add_older(
     let (is_new, secrets) = (step.action == StepAction::Create, Secrets::default());
     // A refusal halfway would leave an older version as the newest one, so everything is checked first.
     let check = WriteArgs { validate_only: true, request_id: None };
-    let warnings = generic::execute(step, schema, &secrets, &check, client).await?;
+    let checked = generic::execute(step, schema, &secrets, &check, client).await;
     let older: Vec<Definition> = schema.older_versions.iter().map(|it| schema.with_content(it)).collect();
     for version in &older {
-        write_version(version, is_new, &check, client).await?;
+        // An earlier step may create the registry, which the cluster looks for after it has checked the content.
+        excusing(write_version(version, is_new, &check, client).await, &check, &[Reason::ResourceNotFound])?;
     }
+    let warnings = checked?;
     if writing.validate_only {
         return Ok(warnings);
     }
