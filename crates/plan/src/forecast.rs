@@ -211,7 +211,9 @@ impl<'a> Forecast<'a> {
             (Reason::ValidationFailed, StepResource::Target(_, _, it)) => {
                 self.excuses_role(it.role_arn(), error) || self.excuses_route(it.arn(), error)
             }
-            (Reason::ResourceAlreadyExists, StepResource::Generic(it)) => self.excuses_duplicate(it),
+            (Reason::InvalidState, StepResource::Generic(it)) => {
+                error.cause() == Some(Cause::UniqueKeyTaken) && self.excuses_duplicate(it)
+            }
             (Reason::ResourceAlreadyExists, StepResource::User(it)) => {
                 let users = self.live.users.iter().flatten().filter(|(name, _)| **name != it.wanted.user_name);
                 users.flat_map(|(_, user)| &user.identities).any(|taken| it.wanted.identities.contains(taken))

@@ -126,6 +126,10 @@ const OTHER_TYPES: &[(&str, &str)] = &[
     ),
     ("LogGroups: [{LogGroupName: /a}]\nLogDeliveryDestinations: [{Name: a, LogGroupArn: 'LOGS:log-group:/a:*'}]", ""),
     ("Roles: [{RoleName: a, $TRUST$SERVICE}}}]\n$SCHEDULE'IAM:role/a'}}]", "scheduler.amazonaws.com"),
+    (
+        "ScheduleGroups: [{Name: h}]\nSchedules: [{Name: s, GroupName: h, ScheduleExpression: rate(1 day), Target: {Arn: 'SQS:q', RoleArn: 'IAM:role/none'}}]",
+        "role/none",
+    ),
     ("Queues: [{Name: q}]\n$SCHEDULE'IAM:role/none'}}]", "role/none"),
     (
         "ScheduleGroups: [{Name: g}]\nRoles: [{RoleName: b, $TRUST{Service: scheduler.amazonaws.com}}}}]\n$SCHEDULE'IAM:role/b'}}]",
