@@ -188,6 +188,9 @@ impl<'a> Forecast<'a> {
         let limit = error.refusal().and_then(|it| it.metadata.get("limit")).map_or("", String::as_str);
         match (reason, &step.thing) {
             (_, StepResource::Target(_, _, it)) if self.excuses_link(it.arn(), error) => true,
+            (_, StepResource::Generic(it)) if error.cause() == Some(Cause::UniqueKeyTaken) => {
+                self.excuses_duplicate(it)
+            }
             (Reason::AccessDenied, _) => self.has_new_rights,
             _ if step.action == StepAction::Delete => self.excuses_deletion(&step.thing, reason),
             // Old tags are removed first.
@@ -210,9 +213,6 @@ impl<'a> Forecast<'a> {
             (Reason::ValidationFailed, StepResource::Rule(_, it)) => self.excuses_role(&it.role_arn, error),
             (Reason::ValidationFailed, StepResource::Target(_, _, it)) => {
                 self.excuses_role(it.role_arn(), error) || self.excuses_route(it.arn(), error)
-            }
-            (Reason::InvalidState, StepResource::Generic(it)) => {
-                error.cause() == Some(Cause::UniqueKeyTaken) && self.excuses_duplicate(it)
             }
             (Reason::ResourceAlreadyExists, StepResource::User(it)) => {
                 let users = self.live.users.iter().flatten().filter(|(name, _)| **name != it.wanted.user_name);
