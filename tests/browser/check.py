@@ -1,4 +1,4 @@
-"""Opens every screen of a console in Chromium, in light and dark, and fails on anything that a user should not meet.
+"""Opens every screen of a console in Chromium, light, dark and narrow, and fails on what a user should not meet.
 
 Arguments: the name of the scene, a one-time link, and pages to start from besides the overview.
 `tests/tests/console/chromium.rs` runs it. If BASCULE_SCREENSHOTS names a folder, each screen is saved there.
@@ -12,10 +12,12 @@ from collections import deque
 from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
-from playwright.sync_api import ConsoleMessage, Page, Request, expect, sync_playwright
+from playwright.sync_api import ConsoleMessage, Page, Request, ViewportSize, expect, sync_playwright
 
 AXE = (Path(sys.prefix) / "axe.min.js").read_text()
 CONTROLS = "a[href], button, input:not([type=hidden]), select, textarea, summary"
+WIDE: ViewportSize = {"width": 1280, "height": 800}
+NARROW: ViewportSize = {"width": 390, "height": 844}
 # Chromium must reach nothing but the console.
 FLAGS = ["--disable-quic", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1"]
 # Records for each control whether it showed an outline when it got the focus.
@@ -55,19 +57,24 @@ class Check:
             self.report(f"it loads {request.url}")
 
     def look(self, name: str) -> None:
-        page = self.page
+        page, folder = self.page, os.environ.get("BASCULE_SCREENSHOTS")
         page.evaluate(AXE)
         for scheme in ("light", "dark"):
             page.emulate_media(color_scheme=scheme)
             for found in page.evaluate("axe.run({resultTypes: ['violations'], preload: false})")["violations"]:
                 if found["impact"] in ("serious", "critical"):
                     self.report(f"axe, {scheme}: {found['id']} at {found['nodes'][0]['html'][:200]}")
-            if folder := os.environ.get("BASCULE_SCREENSHOTS"):
+            if folder:
                 page.screenshot(path=Path(folder, f"{self.scene}-{name}-{scheme}.png"), full_page=True)
         if page.locator("#injected").count():
             self.report("text became markup")
-        if page.evaluate("document.documentElement.scrollWidth > innerWidth"):
-            self.report("the page is wider than the window")
+        page.emulate_media(color_scheme="light")
+        for size in (NARROW, WIDE):
+            page.set_viewport_size(size)
+            if page.evaluate("document.documentElement.scrollWidth > innerWidth"):
+                self.report(f"the page is wider than a window of {size['width']} pixels")
+            if folder and size is NARROW:
+                page.screenshot(path=Path(folder, f"{self.scene}-{name}-narrow.png"), full_page=True)
 
     def tab_through(self) -> None:
         count = self.page.locator(CONTROLS).locator("visible=true").count()
@@ -114,12 +121,27 @@ class Check:
         expect(page.get_by_role("status")).to_contain_text("was saved")
         self.look("saved")
 
+    def pick_a_target(self) -> None:
+        page = self.page
+        page.goto(f"{self.origin}{self.session_path}/do/put-target?bus=shop&rule=orders")
+        page.get_by_label("Id", exact=True).fill("picked")
+        page.locator("select[name=arn-picked]").select_option(label="jobs")
+        expect(page.locator("#preview")).to_contain_text(re.compile("will be saved.*:jobs"))
+        self.look("picked")
+
+    def peek(self) -> None:
+        self.page.goto(f"{self.origin}{self.session_path}/do/peek-queue?name=jobs")
+        self.page.get_by_role("button", name="Confirm").click()
+        expect(self.page.locator("#preview")).to_contain_text("returned all unread")
+        self.page.wait_for_load_state()
+        self.look("peeked")
+
 
 def main(scene: str, link: str, *starts: str) -> None:
     expect.set_options(timeout=30_000)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        check = Check(browser.new_page(viewport={"width": 1280, "height": 800}), scene, link.partition("/login")[0])
+        check = Check(browser.new_page(viewport=WIDE), scene, link.partition("/login")[0])
         check.page.goto(check.origin)
         check.look("login")
         check.page.goto(link)
@@ -132,6 +154,9 @@ def main(scene: str, link: str, *starts: str) -> None:
         check.crawl(list(starts))
         if scene == "one":
             check.edit_a_rule_by_keyboard()
+        if scene in ("one", "many-managed"):
+            check.pick_a_target()
+            check.peek()
     sys.exit("\n".join(check.problems) or 0)
 
 

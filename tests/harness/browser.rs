@@ -101,7 +101,8 @@ pub async fn link_for(client: &Client) -> Outcome<String> {
 #[derive(Debug, Clone)]
 pub struct Browser {
     address: SocketAddr,
-    cookie: String,
+    /// The name and the value of its cookie.
+    pub cookie: String,
     /// The start of its session's URLs. Requests get it, and links and redirects are shown without it.
     pub session_path: String,
 }
@@ -131,6 +132,16 @@ impl Browser {
         let first_page = page.headers.get("location").map(|value| value.to_str()).transpose()?.unwrap_or_default();
         first_page.trim_end_matches('/').clone_into(&mut browser.session_path);
         Ok((browser, page))
+    }
+
+    /// The same browser at the console of the client's node, as after a load balancer has moved it.
+    ///
+    /// # Errors
+    /// Fails if that node has no console.
+    pub async fn at_node_of(&self, client: &Client) -> Outcome<Self> {
+        let link = link_for(client).await?;
+        let address = between(&link, "http://", "/login").context("no link")?.parse()?;
+        Ok(Self { address, ..self.clone() })
     }
 
     /// Loads a page.

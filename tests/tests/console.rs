@@ -6,7 +6,9 @@
 
 mod actions;
 mod chromium;
+mod failover;
 mod failures;
 mod login;
+mod managing;
 mod pages;
 mod samples;

@@ -4,20 +4,32 @@
 //! Out: API calls; the page that asks for confirmation, or a redirect after the change.
 //! Never: a change without a confirmed POST.
 
+mod choices;
 mod cluster;
 pub(crate) mod confirmation;
 mod dead_letter_queue;
+mod deletions;
+pub(crate) mod destinations;
+mod discard;
 mod events;
+mod form;
 mod pattern_trial;
+mod peek;
 pub(crate) mod prerequisites;
+mod put_event;
+mod queues;
+mod quotas;
 mod replays;
 mod rules;
+pub(crate) mod schedules;
 pub(crate) mod targets;
+pub(crate) mod validators;
+pub(crate) mod webhooks;
 
 use maud::{Markup, html};
 
 use bascule_api::status::Refusal;
-use bascule_api::v1::Warning;
+use bascule_api::v1::{ScheduleState, Warning};
 use bascule_model::ambient::PortFuture;
 
 use crate::html::layout::{self, Page};
@@ -47,11 +59,13 @@ struct Change {
     inputs: Option<Markup>,
     /// More about what would happen.
     details: Option<Markup>,
+    /// Whether the confirmation leads to this page again, because `details` are what the user wants.
+    stays: bool,
 }
 
 impl Change {
     fn new(title: String, command: String, result: Result<String, Refusal>, back: String) -> Self {
-        Self { title, command, result, back, inputs: None, details: None }
+        Self { title, command, result, back, inputs: None, details: None, stays: false }
     }
 
     fn with_inputs(self, inputs: Markup) -> Self {
@@ -87,7 +101,7 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "give-up-head" => Box::pin(targets::unblock(visit, true, dry_run)),
         "test-target" => Box::pin(targets::test(visit, dry_run)),
         "resend-event" => Box::pin(events::resend(visit, dry_run)),
-        "redrive" => Box::pin(events::redrive(visit, dry_run)),
+        "redrive" => Box::pin(events::redrive(visit, false, dry_run)),
         "redrive-queue" => Box::pin(dead_letter_queue::redrive(visit, dry_run)),
         "put-again" => Box::pin(events::put_again(visit, dry_run)),
         "grant" => Box::pin(prerequisites::grant(visit, dry_run)),
@@ -101,6 +115,32 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "resume-node" => Box::pin(cluster::resume_node(visit, dry_run)),
         "pause-link" => Box::pin(cluster::set_link_paused(visit, true, dry_run)),
         "resume-link" => Box::pin(cluster::set_link_paused(visit, false, dry_run)),
+        "put-event" => Box::pin(put_event::put(visit, dry_run)),
+        "release" => Box::pin(events::redrive(visit, true, dry_run)),
+        "discard" => Box::pin(discard::discard(visit, dry_run)),
+        "put-queue" => Box::pin(queues::put(visit, dry_run)),
+        "peek-queue" => Box::pin(peek::peek(visit, dry_run)),
+        "send-message" => Box::pin(queues::send(visit, dry_run)),
+        "purge-queue" => Box::pin(queues::purge(visit, dry_run)),
+        "move-messages" => Box::pin(queues::start_move(visit, dry_run)),
+        "cancel-move" => Box::pin(queues::cancel_move(visit, dry_run)),
+        "put-schedule" => Box::pin(schedules::put(visit, dry_run)),
+        "enable-schedule" => Box::pin(schedules::switch(visit, ScheduleState::Enabled, dry_run)),
+        "disable-schedule" => Box::pin(schedules::switch(visit, ScheduleState::Disabled, dry_run)),
+        "put-destination" => Box::pin(destinations::put(visit, dry_run)),
+        "create-connection" => Box::pin(destinations::create_connection(visit, dry_run)),
+        "put-webhook" => Box::pin(webhooks::put(visit, dry_run)),
+        "pause-webhook" => Box::pin(webhooks::set_paused(visit, true, dry_run)),
+        "resume-webhook" => Box::pin(webhooks::set_paused(visit, false, dry_run)),
+        "rotate-webhook" => Box::pin(webhooks::rotate(visit, dry_run)),
+        "put-validator" => Box::pin(validators::put(visit, dry_run)),
+        "set-quotas" => Box::pin(quotas::set_for_account(visit, dry_run)),
+        "update-quotas" => Box::pin(quotas::update(visit, dry_run)),
+        "delete-queue" => Box::pin(deletions::delete(visit, "queue", dry_run)),
+        "delete-schedule" => Box::pin(deletions::delete(visit, "schedule", dry_run)),
+        "delete-destination" => Box::pin(deletions::delete(visit, "destination", dry_run)),
+        "delete-webhook" => Box::pin(deletions::delete(visit, "webhook", dry_run)),
+        "delete-validator" => Box::pin(deletions::delete(visit, "validator", dry_run)),
         _ => Box::pin(async { Err(pages::not_found()) }),
     }
 }
@@ -110,11 +150,16 @@ pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
     let confirmed = confirmation::take(visit);
     let is_confirmed = matches!(confirmed, Ok(true));
     let change = run(visit, request.path.trim_start_matches(PATH_PREFIX), !is_confirmed).await?;
-    if let (true, Ok(result)) = (is_confirmed, &change.result) {
+    if let (true, Ok(result)) = (is_confirmed && !change.stays, &change.result) {
         *visit.session.result.lock() = Some(html! { p { (parts::prose(result)) } (parts::command(&change.command)) });
         return Ok(Answer::Redirect(change.back));
     }
     let here = url(request.path, &request.query.pairs().collect::<Vec<_>>());
+    let (heading, confirm) = match (is_confirmed, &change.result) {
+        (false, _) => ("What will happen", "Confirm"),
+        (true, Ok(_)) => ("Result", "Repeat"),
+        (true, Err(_)) => ("It failed", "Confirm"),
+    };
     let body = html! {
         @if let Err(refusal) = &confirmed { (parts::refusal(refusal)) }
         form.change method="post" action=(here) hx-post=(here) hx-trigger="input delay:300ms" hx-sync="this:replace"
@@ -123,9 +168,13 @@ pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
             (confirmation::hidden_fields(visit, &change.command))
             @if let Some(inputs) = &change.inputs { div { (inputs) } }
             #preview aria-live="polite" {
-                h2 { @if is_confirmed { "It failed" } @else { "What will happen" } }
+                h2 { (heading) }
                 @match &change.result {
                     Ok(result) => p.notice.plain { (parts::prose(result)) },
+                    // A form that was only just opened has no mistake yet.
+                    Err(it) if request.form.is_none() && it.request_id.is_none() && change.inputs.is_some() => {
+                        p.notice.plain { (parts::prose(&it.message)) }
+                    },
                     Err(refusal) => (parts::refusal(refusal)),
                 }
                 @if let Some(details) = &change.details { (details) }
@@ -136,7 +185,7 @@ pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
                 // It comes first, so that Enter in a field changes nothing.
                 @if change.inputs.is_some() { button { "Check" } }
                 @if change.inputs.is_some() || change.result.is_ok() || is_confirmed {
-                    button.primary name="confirm" value="yes" { "Confirm" }
+                    button.primary name="confirm" value="yes" { (confirm) }
                 }
                 (parts::button("Back", &change.back))
             }

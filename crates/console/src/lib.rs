@@ -2,12 +2,13 @@
 //!
 //! In: requests of browsers.
 //! Out: API calls with the credentials of the browser's login; HTML.
-//! Never: reading or changing anything except through the API, or loading anything from another site.
+//! Never: a page or an action that bypasses the API, or loading anything from another site.
 
 mod actions;
 mod html;
 mod limits;
 mod login;
+mod logouts;
 mod oidc_login;
 mod pages;
 mod params;
@@ -15,6 +16,7 @@ mod responses;
 mod session_path;
 mod sessions;
 mod site;
+mod tickets;
 mod visit;
 
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use bascule_ingress::listener::browsers;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::logins::ConsoleLinks;
 use bascule_model::ambient::Entropy;
+use bascule_model::id::ClusterId;
 
 pub use oidc_login::OidcLogin;
 
@@ -33,6 +36,8 @@ pub use oidc_login::OidcLogin;
 pub struct Options {
     /// The cluster's region, which every page shows.
     pub region: String,
+    /// The cluster, whose nodes accept each other's sessions.
+    pub cluster: ClusterId,
     /// The one-time links, and the console's URL.
     pub links: Arc<ConsoleLinks>,
     /// The login with OpenID Connect, if there is one.
@@ -46,5 +51,8 @@ pub struct Options {
 /// Serves until `stop` is set, then returns when the requests in progress have finished.
 pub async fn serve(listener: ListenerOptions, options: Options, stop: watch::Receiver<bool>) {
     let site = Arc::new(site::Console::new(&listener, options));
-    browsers::serve(listener, site, stop).await;
+    tokio::select! {
+        () = Box::pin(browsers::serve(listener, Arc::clone(&site) as _, stop)) => {}
+        () = Box::pin(site.logouts.follow(&site.sessions)) => {}
+    }
 }

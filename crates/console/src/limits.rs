@@ -20,6 +20,22 @@ pub(crate) const COPY_LIMIT_TARGETS: usize = 10;
 pub(crate) const INDENT_LIMIT_LEVELS: usize = 12;
 /// JSON beyond this size is shown as it is.
 pub(crate) const INDENT_LIMIT_BYTES: usize = 64 * 1_024;
+/// Size of the session cookie's value. Browsers keep 4,096 bytes, including the name and the attributes.
+pub(crate) const COOKIE_LIMIT_BYTES: usize = 3_900;
+/// How far the clocks of two nodes may differ for a session to move between them.
+pub(crate) const CLOCKS_LIMIT_MS: u64 = 60_000;
+/// Ended sessions that a node remembers. It finds earlier ones in the audit logs.
+pub(crate) const ENDED_LIMIT_SESSIONS: usize = 65_536;
+/// Pages of the audit logs that are searched for a session's logout.
+pub(crate) const LOGOUT_SEARCH_LIMIT_PAGES: usize = 32;
+/// Pages of a list that are read to count or check all of it. Each has up to 100 rows.
+pub(crate) const COUNTING_LIMIT_CALLS: usize = 20;
+/// How long a delivery may wait before the overview calls it stuck.
+pub(crate) const WAITING_LIMIT_SECONDS: u64 = 15;
+/// Alarms or validators that the overview names.
+pub(crate) const TROUBLE_LIMIT_ROWS: usize = 10;
+/// Characters of a message that a peek shows.
+pub(crate) const MESSAGE_LIMIT_CHARS: usize = 16_384;
 /// Time for a person to log in at the OpenID Connect provider.
 pub(crate) const OIDC_LOGIN_LIMIT_SECONDS: u32 = 600;
 /// Logins that wait for the provider at once. Unauthenticated clients can start them.

@@ -11,17 +11,26 @@ mod bus;
 mod buses;
 mod cluster;
 mod dead_letters;
+mod destinations;
 mod event;
 mod events;
 mod findings;
+mod held_events;
 mod keys;
+mod lists;
 mod metrics;
 mod next_steps;
 mod overview;
+mod queues;
+mod quotas;
 mod region_links;
 mod rule;
+mod schedules;
 mod schemas;
 mod target;
+mod trouble;
+mod validators;
+mod webhooks;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -40,6 +49,19 @@ pub(crate) fn page<'a>(visit: &'a Visit<'a>) -> PortFuture<'a, Result<Page, Refu
         "/events" => Box::pin(events::page(visit)),
         "/event" => Box::pin(event::page(visit)),
         "/dead-letters" => Box::pin(dead_letters::page(visit)),
+        "/queues" => Box::pin(queues::list(visit)),
+        "/queue" => Box::pin(queues::one(visit)),
+        "/schedules" => Box::pin(schedules::list(visit)),
+        "/schedule" => Box::pin(schedules::one(visit)),
+        "/failed-runs" => Box::pin(held_events::failed_runs(visit)),
+        "/destinations" => Box::pin(destinations::list(visit)),
+        "/destination" => Box::pin(destinations::one(visit)),
+        "/webhooks" => Box::pin(webhooks::list(visit)),
+        "/webhook" => Box::pin(webhooks::one(visit)),
+        "/validators" => Box::pin(validators::list(visit)),
+        "/validator" => Box::pin(validators::one(visit)),
+        "/quarantine" => Box::pin(held_events::quarantine(visit)),
+        "/quotas" => Box::pin(quotas::page(visit)),
         "/archives" => Box::pin(archives::page(visit)),
         "/schemas" => Box::pin(schemas::list(visit)),
         "/schema" => Box::pin(schemas::one(visit)),

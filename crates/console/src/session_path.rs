@@ -24,6 +24,11 @@ impl SessionPath {
         Self(Secret::new(format!("{PREFIX}{:.KEY_DIGITS$}", random.reveal())))
     }
 
+    /// Only for a path that a ticket has proved to be the session's.
+    pub(crate) fn proved(path: &str) -> Self {
+        Self(Secret::new(path.to_owned()))
+    }
+
     pub(crate) fn is(&self, given: &str) -> bool {
         constant_time_eq(given.as_bytes(), self.0.reveal().as_bytes())
     }

@@ -12,14 +12,17 @@ use bascule_api::status::Refusal;
 use bascule_ingress::limits::CONSOLE_SESSION_LIMIT_SECONDS;
 use bascule_ingress::logins::{TokenTable, random_token};
 use bascule_ingress::signed::Login;
-use bascule_keyring::signature::sha256_hex;
+use bascule_keyring::signature::{constant_time_eq, sha256_hex};
 use bascule_model::ambient::{Clock, Entropy};
 use bascule_model::connection::Secret;
+use bascule_model::id::ClusterId;
 use bascule_model::name::AccountId;
 use bascule_model::shares::Accounts;
 
 use crate::actions::confirmation::OpenForms;
+use crate::limits::COOKIE_LIMIT_BYTES;
 use crate::session_path::SessionPath;
+use crate::tickets::{Certificate, Ticket};
 
 /// The name and attributes of a cookie.
 pub(crate) struct Cookie {
@@ -30,9 +33,14 @@ pub(crate) struct Cookie {
 impl Cookie {
     /// Browsers share cookies between the ports of a host, so the name depends on the console's URL.
     pub(crate) fn new(purpose: &str, url: &str) -> Self {
+        Self::shared(purpose, url, url)
+    }
+
+    /// A cookie that has the same name on all consoles of `owner`.
+    fn shared(purpose: &str, url: &str, owner: &str) -> Self {
         let is_secure = url.starts_with("https://");
         let prefix = if is_secure { "__Host-" } else { "" };
-        Self { name: format!("{prefix}bascule-{purpose}-{:.8}", sha256_hex(url.as_bytes())), is_secure }
+        Self { name: format!("{prefix}bascule-{purpose}-{:.8}", sha256_hex(owner.as_bytes())), is_secure }
     }
 
     pub(crate) fn read<'a>(&self, headers: &'a HeaderMap) -> Option<&'a str> {
@@ -49,9 +57,24 @@ impl Cookie {
     }
 }
 
+/// The value of the session cookie: `TOKEN`, or `TOKEN.TICKET` if other nodes can continue the session.
+#[derive(Clone, Copy)]
+pub(crate) struct SessionCookie<'a> {
+    pub(crate) token: &'a str,
+    pub(crate) ticket: &'a str,
+}
+
+/// Names a session in the audit log, where it has the form of an access key id. It does not open the session.
+pub(crate) fn session_id(token: &str) -> String {
+    format!("{:.20}", sha256_hex(format!("session id {token}").as_bytes())).to_ascii_uppercase()
+}
+
 /// A browser that has logged in.
 pub(crate) struct Session {
+    token: Secret,
     pub(crate) login: Login,
+    /// Set if the login is from a ticket, so that calls cannot check the certificate themselves.
+    pub(crate) certificate: Option<Certificate>,
     pub(crate) account: AccountId,
     pub(crate) identity: GetCallerIdentityResponse,
     /// Every form carries it. Other sites cannot read it, so they cannot send forms.
@@ -62,49 +85,77 @@ pub(crate) struct Session {
     pub(crate) result: Mutex<Option<Markup>>,
 }
 
+/// The sessions that this node has started or continued.
 pub(crate) struct Sessions {
+    /// By their ids, which are all that a logout on another node names.
     table: TokenTable<Arc<Session>>,
     cookie: Cookie,
+    clock: Arc<dyn Clock>,
     entropy: Arc<dyn Entropy>,
 }
 
 impl Sessions {
-    pub(crate) fn new(url: &str, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        Self { table: TokenTable::new(clock, Arc::clone(&entropy)), cookie: Cookie::new("session", url), entropy }
+    pub(crate) fn new(url: &str, cluster: ClusterId, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+        let cookie = Cookie::shared("session", url, &cluster.to_string());
+        Self { table: TokenTable::new(Arc::clone(&clock)), cookie, clock, entropy }
     }
 
-    /// Returns the URL of its first page, and the value of `Set-Cookie`.
-    pub(crate) fn start(
+    /// Returns the token and the path for a new session.
+    pub(crate) fn new_secrets(&self) -> Result<(Secret, SessionPath), Refusal> {
+        Ok((random_token(&*self.entropy)?, SessionPath::new(&random_token(&*self.entropy)?)))
+    }
+
+    /// Keeps a session until eight hours after its login.
+    pub(crate) fn keep(
         &self,
-        login: Login,
+        (token, path): (Secret, SessionPath),
+        ticket: Ticket,
         identity: GetCallerIdentityResponse,
         accounts: Accounts,
-    ) -> Result<(String, String), Refusal> {
-        let path = SessionPath::new(&random_token(&*self.entropy)?);
-        let (first_page, owner) = (path.url("/"), (AccountId::parse(&identity.account).unwrap_or_default(), accounts));
-        let (origin, form_token) = (login.origin().to_owned(), random_token(&*self.entropy)?);
+    ) -> Result<Arc<Session>, Refusal> {
+        let (id, lifetime_ms) = (Secret::new(session_id(token.reveal())), ticket.remaining_ms(self.clock.wall()));
+        // The key is part of it, because other servers on the host can learn the cookie.
+        let form_token = Secret::new(sha256_hex(format!("form {} {}", token.reveal(), path.url("")).as_bytes()));
         let session = Arc::new(Session {
-            login,
-            account: owner.0,
+            token,
+            login: ticket.login,
+            certificate: ticket.certificate,
+            account: AccountId::parse(&identity.account).unwrap_or_default(),
             identity,
             form_token,
             path,
-            open_forms: Mutex::default(),
+            open_forms: Mutex::new(OpenForms::new(&random_token(&*self.entropy)?)),
             result: Mutex::default(),
         });
-        let token = self.table.insert(&origin, owner, session, u64::from(CONSOLE_SESSION_LIMIT_SECONDS) * 1_000)?;
-        Ok((first_page, self.cookie.set(token.reveal(), CONSOLE_SESSION_LIMIT_SECONDS)))
+        let owner = (session.account, accounts);
+        self.table.insert(&id, session.login.origin(), owner, Arc::clone(&session), lifetime_ms)?;
+        Ok(session)
     }
 
-    pub(crate) fn find(&self, headers: &HeaderMap) -> Option<Arc<Session>> {
-        self.table.get(self.cookie.read(headers)?)
+    pub(crate) fn cookie<'a>(&self, headers: &'a HeaderMap) -> Option<SessionCookie<'a>> {
+        let value = self.cookie.read(headers).filter(|value| !value.is_empty())?;
+        let (token, ticket) = value.split_once('.').unwrap_or((value, ""));
+        Some(SessionCookie { token, ticket })
     }
 
-    /// Returns the value of `Set-Cookie`.
-    pub(crate) fn end(&self, headers: &HeaderMap) -> String {
-        if let Some(token) = self.cookie.read(headers) {
-            self.table.remove(token);
-        }
+    pub(crate) fn find(&self, token: &str) -> Option<Arc<Session>> {
+        let session = self.table.get(&session_id(token))?;
+        constant_time_eq(token.as_bytes(), session.token.reveal().as_bytes()).then_some(session)
+    }
+
+    pub(crate) fn remove(&self, id: &str) {
+        self.table.remove(id);
+    }
+
+    /// The value of `Set-Cookie` for a new session.
+    pub(crate) fn set_cookie(&self, session: &Session, ticket: Option<&str>) -> String {
+        let token = session.token.reveal();
+        let value = ticket.map(|ticket| format!("{token}.{ticket}")).filter(|it| it.len() <= COOKIE_LIMIT_BYTES);
+        self.cookie.set(value.as_deref().unwrap_or(token), CONSOLE_SESSION_LIMIT_SECONDS)
+    }
+
+    /// The value of `Set-Cookie` that removes the cookie.
+    pub(crate) fn remove_cookie(&self) -> String {
         self.cookie.set("", 0)
     }
 }

@@ -18,10 +18,13 @@ use bascule_model::ambient::{Clock, PortFuture};
 
 use crate::actions::{self, Answer};
 use crate::html::layout::{self, FORM_TOKEN, Page};
+use crate::login::Found;
+use crate::logouts::Logouts;
 use crate::oidc_login::{self, OidcClient};
 use crate::params::{Params, invalid};
 use crate::responses::{self, Response};
 use crate::sessions::{Session, Sessions};
+use crate::tickets::Tickets;
 use crate::visit::Visit;
 use crate::{Options, pages, session_path};
 
@@ -29,6 +32,8 @@ pub(crate) struct Console {
     pub(crate) api: Arc<SignedApi>,
     pub(crate) links: Arc<ConsoleLinks>,
     pub(crate) sessions: Sessions,
+    pub(crate) tickets: Tickets,
+    pub(crate) logouts: Logouts,
     pub(crate) oidc: Option<OidcClient>,
     pub(crate) region: String,
     pub(crate) clock: Arc<dyn Clock>,
@@ -38,7 +43,7 @@ pub(crate) struct Console {
 pub(crate) struct Parsed<'a> {
     pub(crate) browser: Browser<'a>,
     pub(crate) headers: &'a HeaderMap,
-    session_path: &'a str,
+    pub(crate) session_path: &'a str,
     /// The rest of the path.
     pub(crate) path: &'a str,
     pub(crate) query: Params,
@@ -89,11 +94,13 @@ fn foreign_form() -> Refusal {
 
 impl Console {
     pub(crate) fn new(listener: &ListenerOptions, options: Options) -> Self {
-        let Options { region, links, oidc, http, entropy } = options;
+        let Options { region, cluster, links, oidc, http, entropy } = options;
         let clock = Arc::clone(&listener.services.clock);
         Self {
             api: SignedApi::new(&listener.stack, &listener.services),
-            sessions: Sessions::new(links.url(), Arc::clone(&clock), Arc::clone(&entropy)),
+            sessions: Sessions::new(links.url(), cluster, Arc::clone(&clock), Arc::clone(&entropy)),
+            tickets: Tickets::new(listener),
+            logouts: Logouts::new(listener),
             oidc: oidc.map(|settings| OidcClient::new(settings, links.url(), http, entropy, listener)),
             links,
             region,
@@ -112,36 +119,39 @@ impl Console {
                 let attempt = Box::pin(oidc.finish(&self.api, request));
                 Ok(responses::with_cookie(Box::pin(self.log_in(request, attempt)).await?, &oidc.forget()))
             }
-            _ => match self.sessions.find(request.headers) {
-                Some(session) if session.path.is(request.session_path) => {
+            _ => match Box::pin(self.session(request)).await? {
+                Found::Session(session) => {
                     let accounts = self.api.sharing_accounts();
                     authentication.set_caller(request.browser.client, session.account, accounts)?;
                     Ok(Box::pin(self.visit(request, &session)).await)
                 }
-                Some(_) if request.form.is_some() => Err(foreign_form()),
-                Some(_) => Ok(self.page_outside_session()),
-                None if request.form.is_some() => {
+                Found::OtherPath if request.form.is_some() => Err(foreign_form()),
+                Found::OtherPath => Ok(self.page_outside_session()),
+                Found::Nothing if request.form.is_some() => {
                     Err(Refusal::new(Reason::Unauthenticated, "Your session has ended. Nothing was changed."))
                 }
-                None => Ok(responses::redirect("/login")),
+                Found::Nothing => Ok(responses::redirect("/login")),
             },
         }
     }
 
     async fn visit(&self, request: &Parsed<'_>, session: &Session) -> Response {
         let visit = Visit::new(self, request, session);
+        if let Err(why) = session.certificate.iter().try_for_each(|it| self.tickets.check(it, visit.now)) {
+            return self.log_out(request, session, Some(&why)).await;
+        }
         let is_own = |form: &Params| {
             let given = form.get(FORM_TOKEN).unwrap_or_default();
             constant_time_eq(given.as_bytes(), session.form_token.reveal().as_bytes())
         };
         let answer = match (&request.form, request.path) {
             (Some(form), _) if !is_own(form) => Err(foreign_form()),
-            (Some(_), "/logout") => return self.log_out(request, None),
+            (Some(_), "/logout") => return self.log_out(request, session, None).await,
             (_, path) if path.starts_with(actions::PATH_PREFIX) => actions::answer(&visit).await,
             _ => pages::page(&visit).await.map(Answer::Page),
         };
         if let Some(refusal) = visit.login_error().await {
-            return self.log_out(request, Some(&refusal));
+            return self.log_out(request, session, Some(&refusal)).await;
         }
         match answer {
             Ok(Answer::Redirect(location)) => responses::redirect(&session.path.url(&location)),

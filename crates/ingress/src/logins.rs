@@ -1,5 +1,4 @@
-//! Random tokens that stand for a login to the console: its one-time links, and its sessions. They are only in this
-//! node's memory.
+//! Random tokens that stand for a login to the console: its one-time links, and its sessions on this node.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -42,28 +41,28 @@ pub struct TokenTable<T> {
     entries: Mutex<BTreeMap<String, Entry<T>>>,
     shares: Pool,
     clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
 }
 
 impl<T: Clone> TokenTable<T> {
     /// An empty table.
     #[must_use]
-    pub fn new(clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        Self { entries: Mutex::default(), shares: Pool::new(LOGINS_LIMIT_COUNT as u64), clock, entropy }
+    pub fn new(clock: Arc<dyn Clock>) -> Self {
+        Self { entries: Mutex::default(), shares: Pool::new(LOGINS_LIMIT_COUNT as u64), clock }
     }
 
-    /// Stores a value for the user or web identity `origin`, and returns its token.
+    /// Stores a value for the user or web identity `origin`, under a token that nobody can guess.
     ///
     /// # Errors
     /// [`Reason::LimitExceeded`] if the account's share is full. Nobody can push out the entries of others.
     pub fn insert(
         &self,
+        token: &Secret,
         origin: &str,
         (account, accounts): (AccountId, Accounts),
         value: T,
         lifetime_ms: u64,
-    ) -> Result<Secret, Refusal> {
-        let (token, now) = (random_token(&*self.entropy)?, self.clock.boot());
+    ) -> Result<(), Refusal> {
+        let now = self.clock.boot();
         let mut entries = self.entries.lock();
         entries.retain(|_, entry| now < entry.expires);
         let own = entries.iter().filter(|(_, entry)| entry.origin == origin);
@@ -78,7 +77,7 @@ impl<T: Clone> TokenTable<T> {
         })?;
         let entry = Entry { origin: origin.to_owned(), expires: BootMillis(now.0 + lifetime_ms), value, _share: share };
         entries.insert(sha256_hex(token.reveal().as_bytes()), entry);
-        Ok(token)
+        Ok(())
     }
 
     /// Returns the value of a token that has not expired.
@@ -100,13 +99,14 @@ impl<T: Clone> TokenTable<T> {
 pub struct ConsoleLinks {
     url: String,
     links: TokenTable<Login>,
+    entropy: Arc<dyn Entropy>,
 }
 
 impl ConsoleLinks {
     /// `url` is where browsers reach the console, without a path.
     #[must_use]
     pub fn new(url: String, clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
-        Self { url, links: TokenTable::new(clock, entropy) }
+        Self { url, links: TokenTable::new(clock), entropy }
     }
 
     /// Where browsers reach the console.
@@ -120,7 +120,8 @@ impl ConsoleLinks {
     /// # Errors
     /// As [`TokenTable::insert`].
     pub fn create(&self, login: &Login, owner: (AccountId, Accounts), lifetime_ms: u64) -> Result<Secret, Refusal> {
-        let token = self.links.insert(login.origin(), owner, login.clone(), lifetime_ms)?;
+        let token = random_token(&*self.entropy)?;
+        self.links.insert(&token, login.origin(), owner, login.clone(), lifetime_ms)?;
         Ok(Secret::new(format!("{}/login?token={}", self.url, token.reveal())))
     }
 
@@ -135,12 +136,11 @@ impl ConsoleLinks {
 mod tests {
     use std::sync::atomic::{AtomicU64, Ordering};
 
-    use bascule_model::ambient::NoEntropy;
     use bascule_model::time::Millis;
 
     use super::*;
 
-    /// A clock that the test sets, or a counter in place of randomness.
+    /// A clock that the test sets.
     #[derive(Default)]
     struct Number(AtomicU64);
 
@@ -154,16 +154,16 @@ mod tests {
         }
     }
 
-    impl Entropy for Number {
-        fn fill(&self, buffer: &mut [u8]) -> Result<(), NoEntropy> {
-            buffer[..8].copy_from_slice(&self.0.fetch_add(1, Ordering::Relaxed).to_be_bytes());
-            Ok(())
+    impl TokenTable<usize> {
+        fn add(&self, origin: &str, owner: (AccountId, Accounts), value: usize, ms: u64) -> Result<Secret, Refusal> {
+            let token = Secret::new(format!("{origin} {value}"));
+            self.insert(&token, origin, owner, value, ms).map(|()| token)
         }
     }
 
     fn table() -> (TokenTable<usize>, Arc<Number>) {
         let clock = Arc::new(Number::default());
-        (TokenTable::new(Arc::clone(&clock) as _, Arc::new(Number::default())), clock)
+        (TokenTable::new(Arc::clone(&clock) as _), clock)
     }
 
     fn one_of(count: usize, account: u64) -> (AccountId, Accounts) {
@@ -173,15 +173,15 @@ mod tests {
     #[test]
     fn the_users_of_one_account_leave_room_for_others() {
         let (table, _) = table();
-        let taken = (0..).take_while(|at: &usize| table.insert(&at.to_string(), one_of(4, 1), 0, 100).is_ok()).count();
+        let taken = (0..).take_while(|at: &usize| table.add(&at.to_string(), one_of(4, 1), 0, 100).is_ok()).count();
         assert_eq!(taken, LOGINS_LIMIT_COUNT / 8 * 5);
-        assert!(table.insert("other", one_of(4, 2), 0, 100).is_ok());
+        assert!(table.add("other", one_of(4, 2), 0, 100).is_ok());
     }
 
     #[test]
     fn a_token_ends_with_its_lifetime_or_its_removal() {
         let (table, clock) = table();
-        let [used, old] = [1, 2].map(|value| table.insert("a", one_of(1, 0), value, 100).unwrap());
+        let [used, old] = [1, 2].map(|value| table.add("a", one_of(1, 0), value, 100).unwrap());
         assert_eq!([table.remove(used.reveal()), table.remove(used.reveal()), table.get("")], [Some(1), None, None]);
         clock.0.store(99, Ordering::Relaxed);
         assert_eq!(table.get(old.reveal()), Some(2));
@@ -192,9 +192,9 @@ mod tests {
     #[test]
     fn an_origin_replaces_only_its_own_oldest_token() {
         let (table, _) = table();
-        let other = table.insert("other", one_of(1, 0), 0, 1).unwrap();
+        let other = table.add("other", one_of(1, 0), 0, 1).unwrap();
         let own: Vec<_> = (0..=ORIGIN_LOGINS_LIMIT_COUNT)
-            .map(|at| table.insert("a", one_of(1, 0), at, 9 + at as u64).unwrap())
+            .map(|at| table.add("a", one_of(1, 0), at, 9 + at as u64).unwrap())
             .collect();
         assert_eq!([&other, &own[0], &own[1]].map(|token| table.get(token.reveal())), [Some(0), None, Some(1)]);
     }
@@ -203,10 +203,10 @@ mod tests {
     fn a_full_table_refuses_until_tokens_expire() {
         let (table, clock) = table();
         for at in 0..LOGINS_LIMIT_COUNT {
-            table.insert(&at.to_string(), one_of(1, 0), at, 100).unwrap();
+            table.add(&at.to_string(), one_of(1, 0), at, 100).unwrap();
         }
-        assert_eq!(table.insert("new", one_of(1, 0), 0, 100).unwrap_err().reason, Reason::LimitExceeded);
+        assert_eq!(table.add("new", one_of(1, 0), 0, 100).unwrap_err().reason, Reason::LimitExceeded);
         clock.0.store(100, Ordering::Relaxed);
-        assert!(table.insert("new", one_of(1, 0), 0, 100).is_ok());
+        assert!(table.add("new", one_of(1, 0), 0, 100).is_ok());
     }
 }

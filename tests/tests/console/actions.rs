@@ -11,15 +11,15 @@ use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, document};
 use bascule_tests::regions::{FROM, Pair, Region, TO};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
-use bascule_tests::{Outcome, audit};
+use bascule_tests::{Outcome, audit, command};
 use serde_json::json;
 
-use super::samples::{self, MARKUP, TARGET};
+use super::samples::{self, MARKUP, SECRET, TARGET};
 
 pub const CONSOLE_ON: &str = "listen.console=127.0.0.1:0";
 
 /// An action's URL below `/do/`, its form, the right that it needs, and a text on the page after it.
-type Action<'a> = (&'a str, &'a [(&'a str, &'a str)], &'a str, &'a str);
+pub type Action<'a> = (&'a str, &'a [(&'a str, &'a str)], &'a str, &'a str);
 
 /// Runs the page's command in a shell, as a dry run.
 fn ensure_command_works(daemon: &Daemon, page: &Page) -> Outcome {
@@ -28,28 +28,31 @@ fn ensure_command_works(daemon: &Daemon, page: &Page) -> Outcome {
     let script = format!("bascule() {{ \"$PROGRAM\" \"$@\" --validate-only; }}; {line}");
     let mut shell = Command::new("sh");
     shell.args(["-c", &script]).env("PROGRAM", Program::Command.find()?).env("BASCULE_CONTEXT", daemon.context_path());
-    let output = shell.output()?;
+    let output = shell.env("SECRET", SECRET).output()?;
     ensure!(output.status.success(), "{line}\n{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }
 
-async fn try_all(daemon: &Daemon, actions: &[Action<'_>]) -> Outcome {
+pub async fn try_all(daemon: &Daemon, actions: &[Action<'_>]) -> Outcome {
     let principals = TestPrincipals::of(daemon).await?;
     let operator = principals.operator();
-    let browser = Browser::of(&principals.user("ada", &document(&[("Allow", "*", "*")])).await?).await?;
+    // A test may call this several times.
+    let name = &"ada".repeat(1 + command::run_json(daemon, &["user", "list"])?.to_string().matches("user/ada").count());
+    let browser = Browser::of(&principals.user(name, &document(&[("Allow", "*", "*")])).await?).await?;
     for (action, fields, right, says) in actions {
         let page = browser.submit(&browser.get(&format!("/do/{action}")).await?, fields).await?;
         page.ensure_shows(" will ")?;
         ensure_command_works(daemon, &page)?;
 
-        operator.allow("ada", &document(&[("Allow", "*", "*"), ("Deny", right, "*")])).await?;
+        operator.allow(name, &document(&[("Allow", "*", "*"), ("Deny", right, "*")])).await?;
         let refused = browser.submit(&page, &[fields, &[("confirm", "yes")][..]].concat()).await?;
         ensure!(refused.text().contains("It failed") && refused.text().contains(right), "{action}: {}", refused.text());
 
-        operator.allow("ada", &document(&[("Allow", "*", "*")])).await?;
+        operator.allow(name, &document(&[("Allow", "*", "*")])).await?;
         let done = browser.confirm(&refused, fields).await?;
         done.ensure_shows(says)?;
         ensure!(done.status == 200 && done.command()? == page.command()?, "{action}: {}", done.text());
+        ensure!([page, refused, done].iter().all(|it| !it.html.contains(SECRET)), "{action} shows the secret");
     }
     Ok(())
 }

@@ -5,13 +5,13 @@ use std::process::Command;
 
 use anyhow::ensure;
 use bascule_api::admin::v1::UpdateQuotasRequest;
-use bascule_tests::browser::link_for;
-use bascule_tests::client::Client;
+use bascule_tests::browser::{Browser, link_for};
+use bascule_tests::client::{Client, signing};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, document};
 use bascule_tests::regions::{FROM, Pair, Region, TO};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
-use bascule_tests::{Outcome, failures, skip};
+use bascule_tests::{Outcome, failures, is_long, skip};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::actions::CONSOLE_ON;
@@ -20,6 +20,19 @@ use super::samples::{self, TARGET};
 const PYTHON: &str = "BASCULE_BROWSER_PYTHON";
 const ROWS: usize = 10_000;
 const SHOP_PAGES: [&str; 3] = ["/bus?bus=shop", "/events?bus=shop", "/dead-letters?bus=shop"];
+/// Links do not lead here without the right to list, or without rows.
+const MANAGED_PAGES: [&str; 7] = [
+    "/queue?name=jobs",
+    "/schedule?group=default&name=later",
+    "/failed-runs?group=default",
+    "/destination?name=hook",
+    "/webhook?name=pushes",
+    "/validator?name=nothing",
+    "/quarantine?bus=strict",
+];
+/// The most that an account can have.
+const WEBHOOK_SOURCES: usize = 500;
+const VALIDATORS: usize = 1_000;
 
 fn is_skipped(scene: &str) -> Outcome<bool> {
     let is_missing = std::env::var_os(PYTHON).is_none();
@@ -45,10 +58,12 @@ async fn no_rows_then_one_row_then_few_rights() -> Outcome {
     }
     let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
-    check("empty", principals.operator(), &[]).await?;
+    check("empty", principals.operator(), &["/quarantine?bus=default"]).await?;
     let event = format!("/event?bus=shop&event={}", samples::create(principals.operator()).await?);
     let target = format!("/target?{TARGET}");
-    let pages = [&SHOP_PAGES[..], &[&event, &target, "/access?action=events:PutEvents"]].concat();
+    samples::create_managed(principals.operator()).await?;
+    samples::await_trouble(&Browser::of(principals.operator()).await?).await?;
+    let pages = [&SHOP_PAGES[..], &MANAGED_PAGES, &[&event, &target, "/access?action=events:PutEvents"]].concat();
     check("one", principals.operator(), &pages).await?;
     let few = document(&[("Allow", "bascule:CreateConsoleLink", "*"), ("Allow", "events:List*", "*")]);
     check("few-rights", &principals.user("ada", &few).await?, &pages).await
@@ -84,6 +99,45 @@ async fn ten_thousand_rows() -> Outcome {
         async || Ok((client.counts("shop", "orders", "lost").await?.dead_lettered >= ROWS as u64).then_some(()));
     wait::until("all are dead letters", WAIT_TIMEOUT * 4, all_failed).await?;
     check("many", &client, &SHOP_PAGES).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn many_managed_resources() -> Outcome {
+    if is_skipped("many_managed_resources")? {
+        return Ok(());
+    }
+    // Creating all of them takes minutes. The small size fills more than a page, and more than a list in a form.
+    let rows = if is_long() { ROWS } else { 120 };
+    let daemon = Daemon::start(&Options::default())?;
+    let client = Client::operator(&daemon).await?;
+    samples::create(&client).await?;
+    samples::create_managed(&client).await?;
+    let quotas = UpdateQuotasRequest {
+        queues_per_account: Some(20_000),
+        connections_per_account: Some(20_000),
+        api_destinations_per_account: Some(20_000),
+        ..Default::default()
+    };
+    client.session().quotas().update_quotas(quotas).await?;
+    let create = async |at: usize| {
+        let name = format!("team-{at}");
+        client.queue(&name).await?;
+        client.destination(&name, "https://127.0.0.1:1/", signing()).await?;
+        samples::broker(&client, &name).await?;
+        samples::schedule(&client, &name, 2020, ("missing", "runs")).await?;
+        // One of each exists already.
+        if at + 1 < WEBHOOK_SOURCES {
+            samples::webhook_source(&client, &name).await?;
+        }
+        if at + 1 < VALIDATORS {
+            samples::validator(&client, &name, &name).await?;
+        }
+        Outcome::Ok(())
+    };
+    stream::iter(0..rows).map(|at| Box::pin(create(at))).buffer_unordered(64).try_collect::<()>().await?;
+    samples::send(&client, "jobs", rows).await?;
+    samples::put_invalid(&client, rows).await?;
+    check("many-managed", &client, &MANAGED_PAGES).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,7 +9,7 @@ use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, document};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
-use super::samples::{self, MARKUP, PAYLOAD, TARGET};
+use super::samples::{self, MARKUP, PAYLOAD, SECRET, TARGET};
 
 /// Loads one page of each kind that links lead to: pages are of one kind if their queries have the same fields.
 async fn crawl(browser: &Browser, starts: &[&str]) -> Outcome<Vec<Page>> {
@@ -34,18 +34,31 @@ async fn markup_stays_text_and_payloads_need_their_right() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let event = format!("/event?bus=shop&event={}", samples::create(principals.operator()).await?);
+    samples::create_managed(principals.operator()).await?;
     let again = event.replace("/event", "/do/put-again");
-    let starts = ["/bus?bus=shop", "/dead-letters?bus=shop", &format!("/target?{TARGET}"), &event, &again];
+    let starts = [
+        "/bus?bus=shop",
+        "/dead-letters?bus=shop",
+        &format!("/target?{TARGET}"),
+        &event,
+        &again,
+        "/schedule?name=later",
+    ];
 
     let pages = crawl(&Browser::of(principals.operator()).await?, &starts).await?;
     for page in &pages {
         let policy = page.headers["content-security-policy"].to_str()?;
         ensure!(page.status == 200 && policy.starts_with("default-src 'none';"), "{}: {}", page.url, page.text());
         let is_whole = page.url.starts_with("/do/") || !page.html.contains("notice refusal");
-        ensure!(is_whole && !page.html.contains("<img"), "{}: {}", page.url, page.text());
+        ensure!(
+            is_whole && !page.html.contains("<img") && !page.html.contains(SECRET),
+            "{}: {}",
+            page.url,
+            page.text()
+        );
     }
     let showing = |text: &str| pages.iter().filter(|page| page.text().contains(text)).count();
-    ensure!(pages.len() > 30 && showing(MARKUP) > 8 && showing(PAYLOAD) > 1, "{} {}", pages.len(), showing(MARKUP));
+    ensure!(pages.len() > 70 && showing(MARKUP) > 8 && showing(PAYLOAD) > 1, "{} {}", pages.len(), showing(MARKUP));
 
     let no_payloads = document(&[("Allow", "*", "*"), ("Deny", "bascule:GetEvent", "*")]);
     for page in crawl(&Browser::of(&principals.user("ada", &no_payloads).await?).await?, &starts).await? {
@@ -80,6 +93,11 @@ async fn a_bad_query_gets_a_page_that_names_the_cause() -> Outcome {
         ("/event?event=%3Cimg%3E", "EventId"),
         ("/schema?version=x", "not a number"),
         ("/do/drain-node?node=-1", "not a number"),
+        ("/queue?name=missing", "missing"),
+        ("/queues?page=x", "token"),
+        ("/schedule?name=missing", "missing"),
+        ("/failed-runs?group=%3Cimg%3E", "img"),
+        ("/do/delete-bus?name=default", "no such page"),
         ("/buses?prefix=%ff", "not UTF-8"),
     ] {
         let page = browser.get(url).await?;

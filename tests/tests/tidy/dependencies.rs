@@ -33,7 +33,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("handlers", "ingress permissions targets routing authz view statemachine api keyring policy pattern model"),
     ("oidc", "authz view egress api keyring model"),
     ("aws", "webhooks oidc ingress routing view egress api keyring schema model"),
-    ("console", "oidc ingress egress api keyring model"),
+    ("console", "oidc ingress egress api audit pki keyring model"),
     ("cli-io", "egress api pki policy pattern model"),
     ("plan", "cli-io api pki policy pattern model"),
     ("cli", "plan cli-io api audit pki policy pattern model"),

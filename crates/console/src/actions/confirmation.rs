@@ -6,19 +6,25 @@ use maud::{Markup, html};
 
 use bascule_api::status::Refusal;
 use bascule_keyring::signature::sha256_hex;
+use bascule_model::connection::Secret;
 
 use crate::limits::OPEN_FORMS_LIMIT_COUNT;
 use crate::params::invalid;
 use crate::visit::Visit;
 
 /// The forms of a session that were shown, but not confirmed yet.
-#[derive(Default)]
 pub(crate) struct OpenForms {
     last_id: u64,
     ids: BTreeSet<u64>,
 }
 
 impl OpenForms {
+    /// Each node starts at a random id, so that a form that was confirmed on one node is not open on another.
+    pub(crate) fn new(random: &Secret) -> Self {
+        let last_id = random.reveal().get(..15).and_then(|digits| u64::from_str_radix(digits, 16).ok());
+        Self { last_id: last_id.unwrap_or_default(), ids: BTreeSet::new() }
+    }
+
     fn open(&mut self) -> u64 {
         self.last_id += 1;
         self.ids.insert(self.last_id);
@@ -30,7 +36,7 @@ impl OpenForms {
 }
 
 /// Whether htmx sent the form for a preview. That is no confirmation, even if the confirm button has the focus.
-fn is_typing(visit: &Visit<'_>) -> bool {
+pub(super) fn is_typing(visit: &Visit<'_>) -> bool {
     visit.request.headers.contains_key("hx-request")
 }
 
@@ -57,5 +63,5 @@ pub(super) fn ensure_as_shown(visit: &Visit<'_>, dry_run: bool, command: &str) -
     if dry_run || visit.field("shown", "") == sha256_hex(command.as_bytes()) {
         return Ok(());
     }
-    Err(invalid("The rule or target has changed since you saw this page. Nothing was done. Read the page again."))
+    Err(invalid("The resource has changed since you saw this page. Nothing was done. Read the page again."))
 }

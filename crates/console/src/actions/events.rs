@@ -12,7 +12,7 @@ use bascule_api::v1::{ExplainEventRequest, PutEventsRequest, PutEventsRequestEnt
 use crate::actions::{Change, back_to, outcome};
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, forms};
-use crate::params::{invalid, url};
+use crate::params::invalid;
 use crate::visit::Visit;
 
 pub(super) async fn resend(visit: &Visit<'_>, validate_only: bool) -> Result<Change, Refusal> {
@@ -46,12 +46,24 @@ pub(super) async fn resend(visit: &Visit<'_>, validate_only: bool) -> Result<Cha
     Ok(Change::new(format!("Resend event `{event}`"), command, result, back_to(visit, path.url())))
 }
 
-pub(super) async fn redrive(visit: &Visit<'_>, validate_only: bool) -> Result<Change, Refusal> {
+/// The CLI's flag for the bus or group of schedules whose dead letters the API finds under this name.
+pub(super) fn owner_flag(owner: &str) -> (&'static str, &str) {
+    owner.strip_prefix(links::GROUP_PREFIX).map_or(("bus", owner), |group| ("schedule-group", group))
+}
+
+/// With `skip_validation`, it releases quarantined events as they are.
+pub(super) async fn redrive(visit: &Visit<'_>, skip_validation: bool, validate_only: bool) -> Result<Change, Refusal> {
     let (bus, [event, code, rule_arn]) = (visit.bus(), ["event", "reason", "rule_arn"].map(|name| visit.param(name)));
+    let code = if skip_validation { links::QUARANTINED.to_owned() } else { code };
+    let (list, is_of_runs) = (links::dead_letters(&bus, &code), bus.starts_with(links::GROUP_PREFIX));
     let all = event.is_empty() && code.is_empty() && rule_arn.is_empty();
-    let verb = if all { "dead-letter redrive --all" } else { "dead-letter redrive" };
+    let verb = match (all, skip_validation) {
+        (true, _) => "dead-letter redrive --all",
+        (false, true) => "dead-letter redrive --skip-validation",
+        (false, false) => "dead-letter redrive",
+    };
     let fallback = visit.field("fallback", &visit.param("target")).trim().to_owned();
-    let flags = [("bus", bus.as_str()), ("reason", &code), ("rule-arn", &rule_arn), ("fallback-target", &fallback)];
+    let flags = [owner_flag(&bus), ("reason", &code), ("rule-arn", &rule_arn), ("fallback-target", &fallback)];
     let command = format::command(verb, &[&event], &flags);
     let mut request = RedriveDeadLettersRequest {
         event_bus_name: bus.clone(),
@@ -59,6 +71,7 @@ pub(super) async fn redrive(visit: &Visit<'_>, validate_only: bool) -> Result<Ch
         error_code: code,
         rule_arn,
         all,
+        skip_validation,
         fallback_target_id: fallback.clone(),
         validate_only,
         ..Default::default()
@@ -75,14 +88,15 @@ pub(super) async fn redrive(visit: &Visit<'_>, validate_only: bool) -> Result<Ch
             }
         }
         if total.next_token.is_empty() || !visit.has_time_left() {
-            let text = describe(&total, validate_only);
+            let text = if skip_validation { released(&total, validate_only) } else { describe(&total, validate_only) };
             break if total.redriven_count == 0 { Err(invalid(text)) } else { Ok(text) };
         }
         request.next_token.clone_from(&total.next_token);
     };
-    let back = back_to(visit, url("/dead-letters", &[("bus", &bus)]));
+    let back = if is_of_runs || skip_validation { list } else { back_to(visit, list) };
+    let title = if skip_validation { "Release quarantined events" } else { "Redrive dead letters" };
     let inputs = fallback_input(total.missing_target_count, &fallback);
-    Ok(Change { inputs, ..Change::new(format!("Redrive dead letters of `{bus}`"), command, result, back) })
+    Ok(Change { inputs, ..Change::new(format!("{title} of `{bus}`"), command, result, back) })
 }
 
 /// Asks for a fallback target if some dead letters need one.
@@ -103,11 +117,26 @@ fn add(total: &mut RedriveDeadLettersResponse, response: RedriveDeadLettersRespo
 
 pub(super) fn describe(total: &RedriveDeadLettersResponse, dry_run: bool) -> String {
     let count = format::counted(total.redriven_count.into(), "dead letter");
-    let mut text = match dry_run {
+    let text = match dry_run {
         _ if total.redriven_count == 0 => "There is no such dead letter that can be sent again.".to_owned(),
         true => format!("{count} will be sent again. Mend the cause first, or the delivery fails again."),
         false => format!("Redrove {count}."),
     };
+    with_rest(text, total)
+}
+
+fn released(total: &RedriveDeadLettersResponse, dry_run: bool) -> String {
+    let count = format::counted(total.redriven_count.into(), "quarantined event");
+    let text = match dry_run {
+        _ if total.redriven_count == 0 => "There is no such quarantined event that can be released.".to_owned(),
+        true => format!("{count} will be released without validation. Targets may then get invalid events."),
+        false => format!("Released {count}."),
+    };
+    with_rest(text, total)
+}
+
+/// Adds what a redrive has left.
+fn with_rest(mut text: String, total: &RedriveDeadLettersResponse) -> String {
     for (count, why) in [
         (total.missing_target_count, "their target no longer exists"),
         (total.undecryptable_count, "they cannot be decrypted"),

@@ -12,6 +12,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{InputTransformer, ListTargetsByRuleRequest, PutEventsRequestEntry, PutTargetsRequest, Target};
 
+use crate::actions::choices::Choices;
 use crate::actions::{Change, back_to, outcome, warnings};
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, forms, parts};
@@ -80,10 +81,13 @@ pub(super) async fn put(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Refu
     let input_paths_map = parsed.clone().unwrap_or_default();
     let has_transformer = !template.is_empty() || !input_paths_map.is_empty();
     let stored_arn = stored.arn.clone();
+    let (targets, roles) = tokio::join!(Choices::targets(visit), Choices::roles(visit));
+    let (arn, arn_input) = targets.pick(visit, "Queue, destination or bus", "arn", &stored.arn);
+    let (role_arn, role_input) = roles.pick(visit, "Role (optional)", "role", &stored.role_arn);
     let target = Target {
         id: if is_new { visit.field("id", "").trim().to_owned() } else { path.id.clone() },
-        arn: visit.field("arn", &stored.arn).trim().to_owned(),
-        role_arn: visit.field("role", &stored.role_arn).trim().to_owned(),
+        arn,
+        role_arn,
         input_transformer: has_transformer
             .then(|| InputTransformer { input_paths_map, input_template: template.clone() }),
         ..stored
@@ -91,7 +95,7 @@ pub(super) async fn put(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Refu
     let save = async {
         parsed?;
         if target.id.is_empty() || target.arn.is_empty() {
-            return Err(invalid("A target needs an id and an ARN."));
+            return Err(invalid("Enter an id, and pick what gets the events."));
         } else if is_new && stored_targets(visit, &path.bus, &path.rule).await?.iter().any(|it| it.id == target.id) {
             return Err(invalid(format!("The rule already has a target `{}`.", target.id)));
         }
@@ -106,8 +110,8 @@ pub(super) async fn put(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Refu
     let result = save.await;
     let inputs = html! {
         @if is_new { (forms::line("Id", "id", &target.id, "")) }
-        (forms::line("ARN of the queue, destination or bus", "arn", &target.arn, ""))
-        (forms::line("ARN of the role (optional)", "role", &target.role_arn, ""))
+        (arn_input)
+        (role_input)
         (forms::lines("Variables (optional), one on each line, such as item=$.detail.item", "variables", &variables))
         (forms::lines("Template (optional)", "template", &template))
         p.muted { (parts::prose(TEMPLATE_HINT)) }

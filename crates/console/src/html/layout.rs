@@ -13,15 +13,21 @@ use crate::visit::Visit;
 pub(crate) const FORM_TOKEN: &str = "form_token";
 
 /// Each entry has its label, its path, and the paths of the pages below it.
-const MENU: [(&str, &str, &[&str]); 10] = [
+const MENU: [(&str, &str, &[&str]); 16] = [
     ("Overview", "/", &[]),
     ("Buses and rules", "/buses", &["/bus", "/rule", "/target"]),
     ("Events", "/events", &["/event"]),
     ("Dead letters", "/dead-letters", &[]),
+    ("Queues", "/queues", &["/queue"]),
+    ("Schedules", "/schedules", &["/schedule", "/failed-runs"]),
+    ("Destinations", "/destinations", &["/destination"]),
+    ("Webhook sources", "/webhooks", &["/webhook"]),
     ("Archives", "/archives", &[]),
     ("Schemas", "/schemas", &["/schema"]),
+    ("Validators", "/validators", &["/validator", "/quarantine"]),
     ("Access", "/access", &["/findings"]),
     ("Encryption keys", "/keys", &[]),
+    ("Quotas", "/quotas", &[]),
     ("Audit log", "/audit", &[]),
     ("Cluster", "/cluster", &[]),
 ];

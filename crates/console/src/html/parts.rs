@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use maud::{Markup, html};
+use maud::{Markup, PreEscaped, html};
 use prost_types::Timestamp;
 
 use bascule_api::reasons::Reason;
@@ -11,11 +11,13 @@ use bascule_api::status::Refusal;
 use crate::html::format;
 use crate::params::url;
 
-const GOOD: &str = "active, allowed, completed, delivered, enabled, flowing, healthy, matched, ok, paired, up";
+const GOOD: &str =
+    "active, allowed, authorized, completed, delivered, enabled, flowing, healthy, matched, ok, paired, up";
 const WARNING: &str = "delayed, disabled, draining, gained, joining, lost, near miss, paused, pending, \
                        retrying, slow, unmatched, unpaired";
 const BAD: &str = "alarm, dead lettered, denied, down, dropped, explicit deny, failed, failing, forbidden, \
-                   implicit deny, key unavailable, no key, quarantined, refused, undecryptable, unhealthy, unreachable";
+                   implicit deny, key unavailable, no key, quarantined, refused, undecryptable, unhealthy, \
+                   unreachable, deauthorized, inactive";
 
 /// A message of the API, which marks names and commands with backticks.
 pub(crate) fn prose(text: &str) -> Markup {
@@ -56,6 +58,17 @@ pub(crate) fn notes(notes: &[String]) -> Markup {
     html! { @for note in notes { p.notice.plain { (prose(note)) } } }
 }
 
+/// Gives each cell its heading, which narrow screens show in place of columns. Users' text cannot match, being escaped.
+fn labelled(row: &Markup, headings: &[&str]) -> Markup {
+    let mut cells = row.0.split("<td");
+    let mut html = cells.next().unwrap_or_default().to_owned();
+    for (at, cell) in cells.enumerate() {
+        let heading = headings.get(at).map_or("", |it| it.trim_start_matches('#'));
+        html += &format!("<td data-label=\"{}\"{cell}", text(heading).0);
+    }
+    PreEscaped(html)
+}
+
 /// A table, or the sentence `empty` if it has no rows. A heading that starts with `#` is that of a column of numbers.
 pub(crate) fn table(headings: &[&str], rows: impl IntoIterator<Item = Markup>, empty: &str) -> Markup {
     let rows: Vec<Markup> = rows.into_iter().collect();
@@ -63,7 +76,7 @@ pub(crate) fn table(headings: &[&str], rows: impl IntoIterator<Item = Markup>, e
         @if rows.is_empty() { p.empty { (prose(empty)) } } @else {
             table {
                 thead { tr { @for it in headings { th.number[it.starts_with('#')] { (it.trim_start_matches('#')) } } } }
-                tbody { @for row in rows { tr { (row) } } }
+                tbody { @for row in &rows { tr { (labelled(row, headings)) } } }
             }
         }
     }

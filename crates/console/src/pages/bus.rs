@@ -30,6 +30,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         p.buttons {
             (parts::button("Recent events", &url("/events", &[("bus", &name)])))
             (parts::button("Dead letters", &url("/dead-letters", &[("bus", &name)])))
+            (links::action("Put a test event", "put-event", &[("bus", &name)]))
             (links::action("New rule", "put-rule", &[("bus", &name)]))
         }
         (parts::section("Rules and targets", map, |map| html! { (forms::filter(visit, "Search", &search)) (map) }))

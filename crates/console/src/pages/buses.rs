@@ -19,11 +19,14 @@ const HEADINGS: [&str; 6] = ["Bus", "#Put", "#Unmatched", "#Refused", "#Failed",
 pub(super) struct Buses {
     rows: Vec<(EventBus, Result<Metrics, Refusal>)>,
     next_page_token: String,
+    /// Whether the query has left out some before or between them.
+    is_selection: bool,
 }
 
 impl Buses {
     pub(super) async fn read(visit: &Visit<'_>) -> Result<Self, Refusal> {
         let (name_prefix, page_token) = (visit.param("prefix"), visit.page_token());
+        let is_selection = !name_prefix.is_empty() || !page_token.is_empty();
         let request =
             ListEventBusesRequest { name_prefix, page_size: DETAILED_PAGE_ROWS, page_token, allow_stale: false };
         let response = visit.call(request).await?;
@@ -31,23 +34,40 @@ impl Buses {
         Ok(Self {
             rows: response.event_buses.into_iter().zip(metrics).collect(),
             next_page_token: response.next_page_token,
+            is_selection,
         })
     }
 
+    pub(super) fn names(&self) -> Vec<&str> {
+        self.rows.iter().map(|(bus, _)| bus.name.as_str()).collect()
+    }
+
+    pub(super) const fn has_more(&self) -> bool {
+        self.is_selection || !self.next_page_token.is_empty()
+    }
+
+    /// The deliveries that wait on all buses, if that is known.
+    pub(super) fn waiting(&self) -> Option<u64> {
+        let all = self.rows.iter().map(|(_, it)| it.as_ref().ok().filter(|it| !it.is_partial()).map(Metrics::waiting));
+        all.sum::<Option<u64>>().filter(|_| !self.has_more())
+    }
+
+    fn troubled(&self) -> impl Iterator<Item = &(EventBus, Result<Metrics, Refusal>)> {
+        self.rows.iter().filter(|(_, it)| it.as_ref().is_ok_and(|it| problems(it).iter().any(|(count, ..)| *count > 0)))
+    }
+
+    /// How many buses have had a problem, and how many have no complete counts.
+    pub(super) fn troubled_and_uncounted(&self) -> (usize, usize) {
+        let uncounted = self.rows.iter().filter(|(_, it)| it.as_ref().map_or(true, Metrics::is_partial));
+        (self.troubled().count(), uncounted.count())
+    }
+
     pub(super) fn needing_attention(&self) -> Markup {
-        let is_calm = |it: &Metrics| !it.is_partial() && problems(it).iter().all(|(count, ..)| *count == 0);
-        let rows = self.rows.iter().filter(|(_, metrics)| !metrics.as_ref().is_ok_and(is_calm)).map(row);
-        let checked = format::count(self.rows.len() as u64);
-        let empty = format!("No unmatched, refused, failed or waiting events in this time. Buses checked: {checked}.");
         html! {
-            p.muted {
-                "The counts are for the time range under Traffic, so a bus stays here after it is mended."
-            }
-            (parts::table(&HEADINGS, rows, &empty))
-            @if !self.next_page_token.is_empty() {
-                p.notice.plain {
-                    "Only the first " (checked) " buses were checked. " a href="/buses" { "See all buses" } "."
-                }
+            @if self.troubled().next().is_some() {
+                h2 { "Buses that need attention" }
+                p.muted { "The counts are for the time range under Traffic, so a bus stays here after it is mended." }
+                (parts::table(&HEADINGS, self.troubled().map(row), ""))
             }
         }
     }

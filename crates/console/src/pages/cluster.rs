@@ -28,7 +28,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Cluster", body))
 }
 
-pub(super) fn health(status: &DescribeClusterResponse) -> Markup {
+fn health(status: &DescribeClusterResponse) -> Markup {
     let problems = problems::find(status);
     let zones: BTreeSet<_> = status.nodes.iter().filter_map(|it| Some(&it.node.as_ref()?.zone)).collect();
     html! {

@@ -129,7 +129,12 @@ fn group(bus: &str, letters: &[DeadLetter]) -> Markup {
                     }
                 }),
             ]))
-            p.buttons { (links::action("Redrive this cause", "redrive", &filters)) }
+            p.buttons {
+                (links::action("Redrive this cause", "redrive", &filters))
+                @if newest.error_code == links::QUARANTINED {
+                    (parts::button("Release or discard", &links::dead_letters(bus, links::QUARANTINED)))
+                }
+            }
         }
     }
 }

@@ -36,6 +36,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (line("Source", "source", "")) (line("Detail type", "type", "")) (line("Before", "to", "2026-11-23T09:30:00Z"))
     };
     let body = html! {
+        p.buttons { (links::action("Put a test event", "put-event", &[("bus", &visit.bus())])) }
         (buses::shortcuts(visit, &names))
         (forms::filter(visit, "Search", &fields))
         form.filter action="/event" {

@@ -48,6 +48,7 @@ pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Markup {
             (links::action("Put the event again", "put-again", &fields))
         }
         @if outcome == EventOutcome::Quarantined { (links::action("Redrive", "redrive", &fields)) }
+        @if outcome == EventOutcome::Quarantined { (links::action("Release as it is", "release", &fields)) }
     }
 }
 

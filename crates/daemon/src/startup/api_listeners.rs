@@ -100,6 +100,7 @@ pub async fn open(
     };
     let site = |links| bascule_console::Options {
         region: bootstrap.identity.scope.region().to_owned(),
+        cluster: bootstrap.identity.cluster,
         links,
         oidc: settings.console.oidc.clone(),
         http: bootstrap.outbound.for_account(bootstrap.identity.scope.account()).https(),

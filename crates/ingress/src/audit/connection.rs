@@ -46,12 +46,12 @@ impl Connection {
     /// The same connection, for calls that rest on this certificate.
     pub(crate) fn with_certificate(&self, peer: Option<&TlsPeer>) -> Arc<Self> {
         let identity = peer.and_then(|peer| peer.identities().ok());
-        Arc::new(Self {
-            identity: identity.map(|identity| clean(identity.as_str()).into_owned()).unwrap_or_default(),
-            serial: peer.map(|peer| clean(&hex::encode(&peer.serial)).into_owned()).unwrap_or_default(),
-            tls: self.tls.clone(),
-            ..*self
-        })
+        self.with_identity(identity.as_ref().map_or("", |it| it.as_str()), peer.map_or(&[], |peer| &peer.serial))
+    }
+
+    pub(crate) fn with_identity(&self, identity: &str, serial: &[u8]) -> Arc<Self> {
+        let (identity, serial) = (clean(identity).into_owned(), clean(&hex::encode(serial)).into_owned());
+        Arc::new(Self { identity, serial, tls: self.tls.clone(), ..*self })
     }
 
     pub(crate) const fn has_tls(&self) -> bool {

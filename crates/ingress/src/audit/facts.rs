@@ -125,7 +125,7 @@ impl Facts {
     }
 
     /// Names the user or role session that has logged in to the console, unless a web identity is already named.
-    pub(crate) fn set_login(&mut self, arn: &str, account: Option<AccountId>) {
+    pub fn set_login(&mut self, arn: &str, account: Option<AccountId>) {
         self.account = account;
         if self.who.kind.is_empty() {
             let kind = if arn.contains(":assumed-role/") { "AssumedRole" } else { "IAMUser" };

@@ -196,6 +196,7 @@ impl LiveConnection {
         ClientInfo {
             connection,
             peer: peer.clone(),
+            certified: None,
             signer: None,
             aws: None,
             from: Some(from),

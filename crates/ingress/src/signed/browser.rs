@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use bascule_api::iam::v1::{AssumeRoleRequest, GetCallerIdentityRequest, GetCallerIdentityResponse};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_authz::web_identity::WebIdentity;
+use bascule_model::identity::Identity;
 use bascule_model::name::AccountId;
 use bascule_pki::peer::TlsPeer;
 
@@ -18,16 +21,21 @@ use crate::stack::{AuthenticatedPrincipal, ClientInfo, Incoming, SessionTokenErr
 const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The credentials behind a session of the console. Every call checks them again, so a session can do nothing once
-/// they are revoked or expire.
-#[derive(Clone)]
+/// they are revoked or expire. Deserialize it only from what a node of the cluster has encrypted.
+#[derive(Clone, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Login {
     pub(crate) origin: String,
     /// The unique id of who logged in with `peer`. A later user with that identity does not inherit the login.
     pub(crate) caller_id: String,
-    pub(crate) peer: Option<Arc<TlsPeer>>,
-    pub(crate) signer: Option<Arc<Signer>>,
-    /// The encrypted session token of a role. Never logged.
-    pub(crate) token: Option<Vec<u8>>,
+    /// The client certificate, if it was presented to this node.
+    #[serde(skip)]
+    pub peer: Option<Arc<TlsPeer>>,
+    /// Its identity and serial number, in place of it. **The console must then check that it is still valid.**
+    pub(crate) certified: Option<(String, Vec<u8>)>,
+    pub(crate) signer: Option<Signer>,
+    /// The encrypted session token of a role, in hexadecimal. Never logged.
+    pub(crate) token: Option<String>,
 }
 
 impl Login {
@@ -39,13 +47,8 @@ impl Login {
     }
 
     fn of_signer(signer: Signer) -> Self {
-        Self {
-            origin: signer.origin.clone(),
-            caller_id: String::new(),
-            peer: None,
-            signer: Some(Arc::new(signer)),
-            token: None,
-        }
+        let origin = signer.origin.clone();
+        Self { origin, caller_id: String::new(), peer: None, certified: None, signer: Some(signer), token: None }
     }
 
     /// The certificate identity, user or web identity that the credentials derive from.
@@ -79,16 +82,31 @@ impl SignedApi {
         audit.scope(self.routes.call(incoming.carrying(request))).await
     }
 
+    /// Returns the login in the form that other nodes can use, which has no certificate.
+    #[must_use]
+    pub fn portable_login(&self, browser: Browser<'_>, login: &Login) -> Option<Login> {
+        let Some(peer) = &login.peer else { return Some(login.clone()) };
+        let client = ClientInfo { peer: login.peer.clone(), ..browser.client.clone() };
+        let signer = login.signer.clone().or(Signer::of_certificate(&client, &self.services.sessions).ok()?);
+        let identity = AuthenticatedPrincipal::of_client(&client).map(|it| it.to_string()).unwrap_or_default();
+        Some(Login { peer: None, certified: Some((identity, peer.serial.clone())), signer, ..login.clone() })
+    }
+
     fn start_call(&self, browser: Browser<'_>, login: &Login) -> (Arc<CallAudit>, Incoming<()>) {
-        let Login { peer, signer, token, .. } = login.clone();
-        let connection = browser.client.connection.with_certificate(peer.as_deref());
-        let caller = ClientInfo { connection, peer, signer, ..browser.client.clone() };
+        let Login { peer, certified, signer, token, .. } = login.clone();
+        let (identity, serial) = certified.unwrap_or_default();
+        let (certified, signer) = (Identity::parse(&identity).ok(), signer.map(Arc::new));
+        let connection = match &peer {
+            Some(peer) => browser.client.connection.with_certificate(Some(peer)),
+            None => browser.client.connection.with_identity(certified.as_ref().map_or("", Identity::value), &serial),
+        };
+        let caller = ClientInfo { connection, peer, certified, signer, ..browser.client.clone() };
         let audit = caller.audit(self.stack.auditor(), browser.user_agent);
         let certified =
             AuthenticatedPrincipal::of_client(&caller).filter(|_| token.is_none() && caller.signer.is_none());
         let token = match certified.map(|it| it.resolve(&self.services.view_store.current().iam)) {
             Some(Ok(user)) if user.id() != login.caller_id => Err(SessionTokenError::OtherUser),
-            _ => Ok(token),
+            _ => Ok(token.map(|token| hex::decode(token).unwrap_or_default())),
         };
         (audit, Incoming { caller, deadline: Ok(Some(DEADLINE)), token, request: () })
     }

@@ -61,6 +61,7 @@ impl SignedApi {
         Ok(ClientInfo {
             connection: Connection::internal(RESPONSE_LISTENER, &session.rule.to_string()),
             peer: None,
+            certified: None,
             aws: None,
             signer: Some(Arc::new(Signer { subject, origin: session.rule.to_string(), expires_ms: None })),
             from: None,

@@ -184,7 +184,7 @@ fn recheck_client(call: &Call, tls: &ServerTls, now: Millis) -> Result<(), Refus
 }
 
 fn certificate_identity(client: &ClientInfo) -> Result<Identity, String> {
-    peer_identity(client.peer.as_ref().ok_or("no client certificate")?)
+    client.certified.clone().map_or_else(|| peer_identity(client.peer.as_ref().ok_or("no client certificate")?), Ok)
 }
 
 /// The account for whose share of the node a certificate counts. Never use it for a decision.

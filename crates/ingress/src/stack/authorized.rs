@@ -99,8 +99,9 @@ impl Authorized {
             origin: self.principal().to_string(),
             caller_id: self.resolved_caller().map(|caller| caller.id().to_owned()).unwrap_or_default(),
             peer: call.client().peer.clone(),
-            signer: call.client().signer.clone(),
-            token: call.token().ok().flatten().map(<[u8]>::to_vec),
+            certified: None,
+            signer: call.client().signer.as_deref().cloned(),
+            token: call.token().ok().flatten().map(hex::encode),
         }
     }
 

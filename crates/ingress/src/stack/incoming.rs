@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::{Stream, StreamExt};
 
 use bascule_api::status::Refusal;
+use bascule_model::identity::Identity;
 use bascule_pki::peer::TlsPeer;
 
 use crate::audit::{Auditor, CallAudit, Connection};
@@ -24,6 +25,8 @@ pub struct ClientInfo {
     pub(crate) connection: Arc<Connection>,
     /// The client certificate. Only the HTTPS listener accepts clients without one.
     pub(crate) peer: Option<Arc<TlsPeer>>,
+    /// For a session of the console, the identity in a certificate that another node has verified.
+    pub(crate) certified: Option<Identity>,
     /// Who signed the current request. It takes precedence over the certificate.
     pub(crate) signer: Option<Arc<Signer>>,
     /// The AWS operation that the current request is a part of.

@@ -1,4 +1,4 @@
-{{- /* The console of the first pod. Links and sessions work only on the node that made them. */ -}}
+{{- /* The console of the first pod. Links work only on the node that made them. */ -}}
 {{- if .Values.console.enabled }}
 apiVersion: v1
 kind: Service
