@@ -66,8 +66,11 @@ impl<'a> Visit<'a> {
         self.console.clock.boot().since(self.began) < ACTION_LIMIT_MS
     }
 
-    pub(crate) fn region(&self) -> &str {
-        &self.console.region
+    pub(crate) fn region(&self) -> String {
+        // The emulator can change it.
+        let current =
+            self.console.api.view().ok().and_then(|view| Some(view.cluster.as_ref()?.scope.region().to_owned()));
+        current.unwrap_or_else(|| self.console.region.clone())
     }
 
     /// A field of the query; empty if there is none.

@@ -125,5 +125,5 @@ pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
             p.muted.loaded { "Loaded at " (visit.now.rfc3339_seconds()) ". All times are UTC." }
         }
     };
-    frame(&page.title, visit.region(), &visit.session.path.apply(body))
+    frame(&page.title, &visit.region(), &visit.session.path.apply(body))
 }

@@ -13,22 +13,29 @@ use crate::html::layout::Page;
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, parts};
 use crate::limits::DETAILED_PAGE_ROWS;
+use crate::pages::schedules::GROUP_PREFIX;
 use crate::pages::{buses, events, next_steps};
 use crate::params::url;
 use crate::visit::Visit;
 
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let (bus, event) = find(visit).await?;
-    let diagnosis = event.diagnosis.clone().unwrap_or_default();
+    let (diagnosis, group) = (event.diagnosis.clone().unwrap_or_default(), bus.strip_prefix(GROUP_PREFIX));
     let body = html! {
         .notice.(parts::tone(diagnosis.outcome())) {
             p { strong { (parts::prose(&diagnosis.summary)) } }
             @if !diagnosis.advice.is_empty() { p { (parts::prose(&diagnosis.advice)) } }
-            p.buttons { (next_steps::for_event(&bus, &event)) }
+            p.buttons {
+                @if let Some(group) = group { (parts::button("Failed runs of its group", &links::failed_runs(group))) }
+                @else { (next_steps::for_event(&bus, &event)) }
+            }
         }
         (parts::facts(&[
             ("Outcome", parts::badge(diagnosis.outcome())),
-            ("Bus", html! { a href=(links::bus(&bus)) { (bus) } }),
+            match group {
+                Some(group) => ("Schedule group", parts::text(group)),
+                None => ("Bus", html! { a href=(links::bus(&bus)) { (bus) } }),
+            },
             ("Source", parts::text(&event.source)),
             ("Detail type", parts::text(&event.detail_type)),
         ]))
@@ -45,7 +52,10 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (events::coverage(event.coverage.as_ref()))
     };
     let page = Page::new(format!("Event `{}`", event.event_id), body);
-    Ok(page.below(format!("Events of {bus}"), url("/events", &[("bus", &bus)])))
+    Ok(match group {
+        Some(group) => page.below(format!("Schedules of {group}"), url("/schedules", &[("group", group)])),
+        None => page.below(format!("Events of {bus}"), url("/events", &[("bus", &bus)])),
+    })
 }
 
 /// Without a bus in the query, it looks on the first buses.
@@ -78,7 +88,7 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
     let origin = arrival.origin.clone().unwrap_or_default();
     html! {
         li.(if arrival.error_code.is_empty() { "accent" } else { "bad" }) {
-            h3 { (parts::time(arrival.received_time.as_ref())) " Reached the bus" }
+            h3 { (parts::time(arrival.received_time.as_ref())) @if bus.starts_with(GROUP_PREFIX) { " Started" } @else { " Reached the bus" } }
             p.muted { "Origin: " (format::words(origin.kind())) " " code { (origin.name) } }
             @if !arrival.error_code.is_empty() {
                 p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) }
@@ -93,12 +103,13 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
 
 fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Markup {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
-    let path = TargetPath::new(bus, &delivery.rule_name, &delivery.target_id);
+    let (path, is_run) =
+        (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), bus.starts_with(GROUP_PREFIX));
     html! {
         li.(parts::tone(diagnosis.outcome())) {
             h3 {
                 (parts::time(delivery.end_time.as_ref())) " "
-                @if path.rule.is_empty() { "A removed target" } @else {
+                @if is_run { "Schedule " (path.rule) } @else if path.rule.is_empty() { "A removed target" } @else {
                     "Rule " a href=(links::rule(bus, &path.rule)) { (path.rule) }
                     ", target " a href=(path.url()) { (path.id) }
                 }
@@ -108,7 +119,7 @@ fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDeliver
             @if is_superseded(event, delivery) { p { (parts::prose(&diagnosis.summary)) " It was sent again later." } }
             @else if is_news(event, &diagnosis) {
                 (explanation(&diagnosis))
-                p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) }
+                @if !is_run { p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) } }
             }
             (attempts(delivery))
         }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use bascule_api::field_search::pattern_of;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{EventOutcome, HistoryCoverage, SearchEventsRequest, SearchEventsResponse};
 
@@ -9,6 +10,7 @@ use crate::html::layout::Page;
 use crate::html::{forms, links, parts};
 use crate::limits::PAGE_ROWS;
 use crate::pages::buses;
+use crate::params::invalid;
 use crate::visit::{Visit, parse_time};
 
 /// Each choice has its value in the query, its label and its outcomes.
@@ -33,7 +35,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let fields = html! {
         (forms::suggesting("Bus", "bus", &visit.bus(), &names))
         (forms::choice("Outcome", "outcome", &visit.param("outcome"), &outcomes))
-        (line("Source", "source", "")) (line("Detail type", "type", "")) (line("Before", "to", "2026-11-23T09:30:00Z"))
+        (line("Source", "source", "")) (line("Detail type", "type", "")) (line("Field", "field", "detail.order.id=42"))
+        (line("Before", "to", "2026-11-23T09:30:00Z"))
     };
     let body = html! {
         p.buttons { (links::action("Put a test event", "put-event", &[("bus", &visit.bus())])) }
@@ -52,7 +55,9 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
 async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
     let chosen = visit.param("outcome");
     let (_, _, outcomes) = OUTCOMES.into_iter().find(|(value, ..)| *value == chosen).unwrap_or(OUTCOMES[0]);
+    let fields: Vec<String> = Some(visit.param("field")).into_iter().filter(|it| !it.is_empty()).collect();
     let request = SearchEventsRequest {
+        event_pattern: pattern_of(&fields).map_err(|why| invalid(format!("Field: {why}.")))?,
         event_bus_name: visit.bus(),
         source: visit.param("source"),
         detail_type: visit.param("type"),

@@ -1,10 +1,11 @@
-//! Schedules, their groups, and one schedule with its next runs.
+//! Schedules, their groups, and one schedule with its next and last runs.
 
 use maud::{Markup, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
     ActionAfterCompletion, ListScheduleGroupsRequest, ListSchedulesRequest, Schedule, ScheduleGroup, ScheduleState,
+    SearchEventsRequest, SearchEventsResponse,
 };
 
 use crate::actions::schedules::stored_schedule;
@@ -14,6 +15,10 @@ use crate::limits::PAGE_ROWS;
 use crate::pages::lists;
 use crate::params::url;
 use crate::visit::Visit;
+
+/// Precedes the name of a group where the history takes that of a bus.
+pub(super) const GROUP_PREFIX: &str = "schedule-group/";
+const LAST_RUNS_COUNT: u32 = 10;
 
 pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let (name_prefix, page_token, page_size) = (visit.param("prefix"), visit.page_token(), PAGE_ROWS);
@@ -64,8 +69,33 @@ fn row(it: &Schedule) -> Markup {
     }
 }
 
+fn last_runs(place: &str, found: &SearchEventsResponse) -> Markup {
+    let rows = found.events.iter().map(|run| {
+        html! {
+            td { (parts::time(run.received_time.as_ref())) }
+            td { a href=(links::event(place, &run.event_id)) { code { (run.event_id) } } }
+            td { (parts::badge(run.outcome())) }
+        }
+    });
+    let none = match found.next_page_token.as_str() {
+        "" => "The history has no run of this schedule.",
+        _ => "None is among the account's newest runs. The CLI's event search looks further.",
+    };
+    html! {
+        (parts::table(&["Started", "Run", "Outcome"], rows, none))
+        (super::events::coverage(found.coverage.as_ref()))
+    }
+}
+
 pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let it = stored_schedule(visit).await?;
+    let runs = SearchEventsRequest {
+        event_bus_name: format!("{GROUP_PREFIX}{}", it.group_name),
+        schedule: it.name.clone(),
+        page_size: LAST_RUNS_COUNT,
+        ..Default::default()
+    };
+    let (place, runs) = (runs.event_bus_name.clone(), visit.call(runs).await);
     let target = it.target.clone().unwrap_or_default();
     let event = target.event_bridge_parameters.unwrap_or_default();
     let window = it.flexible_time_window.and_then(|window| window.maximum_window_in_minutes);
@@ -95,6 +125,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
         } @else {
             ul { @for time in &it.next_runs { li { (parts::time(Some(time))) } } }
         }
+        (parts::section("Last runs", runs, |runs| last_runs(&place, &runs)))
         h2 { "Target" }
         (parts::facts(&[
             ("Target", links::resource(&it.arn, &target.arn)),

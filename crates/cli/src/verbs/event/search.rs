@@ -34,7 +34,7 @@ pub struct SearchArgs {
     /// Only events with this value, such as `detail.order.id=42`; may be repeated
     #[arg(long = "field", value_name = "PATH=VALUE", conflicts_with = "pattern")]
     fields: Vec<String>,
-    /// Only events that match this pattern: JSON, `@FILE`, or `-` for stdin
+    /// Only events that match this pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]
     pattern: Option<String>,
     /// Only events of exactly this source

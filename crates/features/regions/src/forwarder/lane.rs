@@ -30,9 +30,9 @@ pub(super) struct Outgoing {
     pub(super) may_send: MaySend,
 }
 
-impl AsRef<[u8]> for Outgoing {
-    fn as_ref(&self) -> &[u8] {
-        &self.event.body
+impl bascule_targets::batcher::Batched for Outgoing {
+    fn size_bytes(&self) -> usize {
+        self.event.body.len()
     }
 }
 
