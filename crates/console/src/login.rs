@@ -127,8 +127,13 @@ impl Console {
     }
 
     /// `why` is set if the login's credentials are no longer valid.
-    pub(crate) async fn log_out(&self, request: &Parsed<'_>, session: &Session, why: Option<&Refusal>) -> Response {
-        let unrecorded = self.end_session(request, &session.identity).await.err().map(|refusal| {
+    pub(crate) async fn log_out(
+        &self,
+        request: &Parsed<'_>,
+        identity: &GetCallerIdentityResponse,
+        why: Option<&Refusal>,
+    ) -> Response {
+        let unrecorded = self.end_session(request, identity).await.err().map(|refusal| {
             let message = format!("This browser is logged out, but other nodes were not told: {}", refusal.message);
             Refusal { message, ..refusal }
         });

@@ -72,6 +72,8 @@ pub(crate) fn session_id(token: &str) -> String {
 /// A browser that has logged in.
 pub(crate) struct Session {
     token: Secret,
+    /// The ticket from which it was continued.
+    sealed: Option<String>,
     pub(crate) login: Login,
     /// Set if the login is from a ticket, so that calls cannot check the certificate themselves.
     pub(crate) certificate: Option<Certificate>,
@@ -83,6 +85,12 @@ pub(crate) struct Session {
     pub(crate) open_forms: Mutex<OpenForms>,
     /// The result of the last action, which the next page shows.
     pub(crate) result: Mutex<Option<Markup>>,
+}
+
+impl Session {
+    pub(crate) fn continued_from(&self) -> Option<SessionCookie<'_>> {
+        Some(SessionCookie { token: self.token.reveal(), ticket: self.sealed.as_deref()? })
+    }
 }
 
 /// The sessions that this node has started or continued.
@@ -118,6 +126,7 @@ impl Sessions {
         let form_token = Secret::new(sha256_hex(format!("form {} {}", token.reveal(), path.url("")).as_bytes()));
         let session = Arc::new(Session {
             token,
+            sealed: ticket.sealed,
             login: ticket.login,
             certificate: ticket.certificate,
             account: AccountId::parse(&identity.account).unwrap_or_default(),

@@ -119,26 +119,31 @@ impl Console {
                 let attempt = Box::pin(oidc.finish(&self.api, request));
                 Ok(responses::with_cookie(Box::pin(self.log_in(request, attempt)).await?, &oidc.forget()))
             }
-            _ => match Box::pin(self.session(request)).await? {
-                Found::Session(session) => {
+            _ => match Box::pin(self.session(request)).await {
+                // The cookie and the path were right. Another node could still continue the session.
+                Err(_) if request.form.is_some() && request.path == "/logout" => {
+                    Ok(self.log_out(request, &Default::default(), None).await)
+                }
+                Err(refusal) => Err(refusal),
+                Ok(Found::Session(session)) => {
                     let accounts = self.api.sharing_accounts();
                     authentication.set_caller(request.browser.client, session.account, accounts)?;
                     Ok(Box::pin(self.visit(request, &session)).await)
                 }
-                Found::OtherPath if request.form.is_some() => Err(foreign_form()),
-                Found::OtherPath => Ok(self.page_outside_session()),
-                Found::Nothing if request.form.is_some() => {
+                Ok(Found::OtherPath) if request.form.is_some() => Err(foreign_form()),
+                Ok(Found::OtherPath) => Ok(self.page_outside_session()),
+                Ok(Found::Nothing) if request.form.is_some() => {
                     Err(Refusal::new(Reason::Unauthenticated, "Your session has ended. Nothing was changed."))
                 }
-                Found::Nothing => Ok(responses::redirect("/login")),
+                Ok(Found::Nothing) => Ok(responses::redirect("/login")),
             },
         }
     }
 
     async fn visit(&self, request: &Parsed<'_>, session: &Session) -> Response {
         let visit = Visit::new(self, request, session);
-        if let Err(why) = session.certificate.iter().try_for_each(|it| self.tickets.check(it, visit.now)) {
-            return self.log_out(request, session, Some(&why)).await;
+        if let Err(why) = self.tickets.recheck(session, request.session_path, visit.now) {
+            return self.log_out(request, &session.identity, Some(&why)).await;
         }
         let is_own = |form: &Params| {
             let given = form.get(FORM_TOKEN).unwrap_or_default();
@@ -146,12 +151,12 @@ impl Console {
         };
         let answer = match (&request.form, request.path) {
             (Some(form), _) if !is_own(form) => Err(foreign_form()),
-            (Some(_), "/logout") => return self.log_out(request, session, None).await,
+            (Some(_), "/logout") => return self.log_out(request, &session.identity, None).await,
             (_, path) if path.starts_with(actions::PATH_PREFIX) => actions::answer(&visit).await,
             _ => pages::page(&visit).await.map(Answer::Page),
         };
         if let Some(refusal) = visit.login_error().await {
-            return self.log_out(request, session, Some(&refusal)).await;
+            return self.log_out(request, &session.identity, Some(&refusal)).await;
         }
         match answer {
             Ok(Answer::Redirect(location)) => responses::redirect(&session.path.url(&location)),

@@ -21,7 +21,7 @@ use bascule_pki::revoked::normalize_serial;
 use bascule_pki::server::ServerTls;
 
 use crate::limits::CLOCKS_LIMIT_MS;
-use crate::sessions::SessionCookie;
+use crate::sessions::{Session, SessionCookie};
 
 const SESSION_MS: u64 = CONSOLE_SESSION_LIMIT_SECONDS as u64 * 1_000;
 
@@ -42,11 +42,14 @@ pub(crate) struct Ticket {
     /// Set if the login had a certificate, and no longer has.
     pub(crate) certificate: Option<Certificate>,
     started_ms: u64,
+    /// The text that it was opened from, if it was.
+    #[serde(skip)]
+    pub(crate) sealed: Option<String>,
 }
 
 impl Ticket {
     pub(crate) const fn new(login: Login, now: Millis) -> Self {
-        Self { login, certificate: None, started_ms: now.0 }
+        Self { login, certificate: None, started_ms: now.0, sealed: None }
     }
 
     pub(crate) const fn started(&self) -> Millis {
@@ -83,28 +86,41 @@ impl Tickets {
             not_after_unix_s: peer.not_after_unix_s,
         });
         certificate.iter().try_for_each(|it| self.check(it, ticket.started())).ok()?;
-        let plain = serde_json::to_vec(&Ticket { login: portable, certificate, started_ms: ticket.started_ms }).ok()?;
+        let plain =
+            serde_json::to_vec(&Ticket { login: portable, certificate, started_ms: ticket.started_ms, sealed: None })
+                .ok()?;
         Some(URL_SAFE_NO_PAD.encode(self.services.sessions.encrypt(&binding(token, path), &plain).ok()?))
     }
 
     pub(crate) fn open(&self, cookie: SessionCookie<'_>, path: &str) -> Option<Ticket> {
         let sealed = URL_SAFE_NO_PAD.decode(cookie.ticket).ok()?;
-        serde_json::from_slice(&self.services.sessions.decrypt(&binding(cookie.token, path), &sealed).ok()?).ok()
+        let plain = self.services.sessions.decrypt(&binding(cookie.token, path), &sealed).ok()?;
+        Some(Ticket { sealed: Some(cookie.ticket.to_owned()), ..serde_json::from_slice(&plain).ok()? })
+    }
+
+    /// Checks again what a continued session rests on. Whoever had a retired key could have made its ticket.
+    pub(crate) fn recheck(&self, session: &Session, path: &str, now: Millis) -> Result<(), Refusal> {
+        session.certificate.iter().try_for_each(|it| self.check(it, now))?;
+        match session.continued_from().is_none_or(|cookie| self.open(cookie, path).is_some()) {
+            true => Ok(()),
+            false => Err(Refusal::new(Reason::Unauthenticated, "the key that encrypted its cookie was retired")),
+        }
     }
 
     /// Does for a ticket what the TLS listener does for a certificate. Other CAs and revocation lists need the chain,
     /// which a ticket lacks, so they are refused.
     pub(crate) fn check(&self, certificate: &Certificate, now: Millis) -> Result<(), Refusal> {
         let (now_s, keys) = (i64::try_from(now.0 / 1_000).unwrap_or(i64::MAX), self.services.key_status.summary());
-        let has_issuer = keys.authorities.iter().any(|authority| {
-            authority.expiration_time.is_some_and(|end| now_s <= end.seconds)
-                && subject_der(&authority.certificate).is_ok_and(|name| sha256_hex(&name) == certificate.issuer_sha256)
-        });
+        let valid = keys.authorities.iter().filter(|it| it.expiration_time.is_some_and(|end| now_s <= end.seconds));
+        let mut names = valid.filter_map(|authority| subject_der(&authority.certificate).ok());
+        let issuer = names.find(|name| sha256_hex(name) == certificate.issuer_sha256);
         let why = if now_s > certificate.not_after_unix_s {
             "the client certificate has expired"
-        } else if self.services.view_store.current().revocations.get(&certificate.serial).is_some() {
+        } else if self.services.view_store.current().revocations.get(&certificate.serial).is_some()
+            || issuer.as_ref().is_some_and(|name| self.tls.is_revoked(name, &certificate.serial))
+        {
             "the client certificate was revoked"
-        } else if !has_issuer || !self.tls.trusts_revoking_authority() {
+        } else if issuer.is_none() || !self.tls.trusts_revoking_authority() {
             "this node does not accept the CA of the client certificate"
         } else if self.tls.crls_until_unix_s().is_some() {
             "this node must check the client certificate against `tls.crls`, so log in to it with a new link"

@@ -226,6 +226,11 @@ impl ServerTls {
         self.current.load().leaf.clone()
     }
 
+    /// Whether this node refuses the certificate with this issuer and serial number as revoked.
+    pub fn is_revoked(&self, issuer: &[u8], serial: &[u8]) -> bool {
+        self.current.load().denied.contains(issuer, serial)
+    }
+
     /// Returns the earliest revocation list expiry in Unix seconds, after which all clients are rejected. Returns
     /// `None` if no lists other than the cluster CA's are configured.
     pub fn crls_until_unix_s(&self) -> Option<i64> {

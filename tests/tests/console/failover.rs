@@ -140,13 +140,22 @@ async fn a_restart_keeps_sessions_and_logouts() -> Outcome {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_continued_session_ends_when_its_ca_is_retired() -> Outcome {
+    ends_when_retired("ca").await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_continued_session_ends_when_the_key_of_its_cookie_is_retired() -> Outcome {
+    ends_when_retired("root-key").await
+}
+
+async fn ends_when_retired(what: &str) -> Outcome {
     let mut nodes = Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(1).set(CONSOLE_ON) }).await?;
     let browser = Browser::of(&nodes.client(1).await?).await?;
     nodes.node_mut(1)?.kill9()?;
     nodes.node_mut(1)?.start_again()?;
     let browser = browser.at_node_of(&nodes.client(1).await?).await?;
     await_buses(&browser).await?;
-    command::run_json(nodes.node(1)?, &["cluster", "rotation", "start", "ca"])?;
+    command::run_json(nodes.node(1)?, &["cluster", "rotation", "start", what])?;
     command::run_json(nodes.node(1)?, &["cluster", "rotation", "status", "--wait", "120"])?;
     await_buses(&browser).await?;
     command::run(nodes.node(1)?, &["cluster", "rotation", "retire", "--yes", "--force"])?;

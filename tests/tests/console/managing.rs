@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use bascule_tests::browser::Browser;
+use bascule_tests::client::entry;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, document, trust};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
@@ -193,4 +194,29 @@ async fn the_overview_is_green_only_if_it_checked_all_and_found_nothing() -> Out
     ensure!(!page.html.contains("notice good") && text.find("is firing") < text.find("Traffic"), "{text}");
     browser.click(&page, "1 quarantined event").await?.link("Release")?;
     browser.click(&page, "1 failed run").await?.link("Redrive").map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_schedule_leads_to_its_runs_and_a_field_to_its_event() -> Outcome {
+    let (_daemon, principals) = start().await?;
+    let client = principals.operator();
+    client.role("runs", &trust(r#"{"Service":"scheduler.amazonaws.com"}"#), &allow("sqs:*", "*")).await?;
+    samples::schedule(client, "failed", 2020, ("missing", "runs")).await?;
+    let browser = Browser::of(client).await?;
+    let run = wait::until("the run has failed", WAIT_TIMEOUT, async || {
+        let page = browser.get("/schedule?name=failed").await?;
+        let Some((_, url)) = page.links().find(|it| it.1.starts_with("/event?")) else { return Ok(None) };
+        Ok(Some(browser.get(&url).await?).filter(|run| run.text().contains("The dead letter went")))
+    });
+    let run = run.await?;
+    run.ensure_shows("Schedule failed")?;
+    browser.click(&run, "Failed runs of its group").await?.ensure_shows("NO_RESOURCE")?;
+
+    let mut ids = Vec::new();
+    for detail in [r#"{"order":1}"#, r#"{"order":2}"#] {
+        ids.push(client.put_one(entry("shop", "Order", detail)).await?);
+    }
+    let found = browser.get("/events?field=detail.order%3D2").await?.text();
+    ensure!(!found.contains(&ids[0]) && found.contains(&ids[1]), "{found}");
+    browser.get("/events?field=order").await?.ensure_shows("expected a path and a value")
 }
