@@ -102,6 +102,7 @@ def test_the_reply_is_shown_to_readers_of_the_event(daemon, bus, tmp_path, statu
         hook(daemon, bus, f"{url}/in?code={KEY}2", "--api-key-name", "k", "--api-key-value-file", tmp_path / "key")
         answer = explained(daemon, bus)
     assert expected.replace("URL", url) in answer["Summary"] and len(answer["Summary"]) < 800
+    assert {301: "destination update test-", 401: "connection update test-"}.get(status, "reply") in answer["Advice"]
     assert KEY not in json.dumps(answer) + daemon.log.read_text()
     auditor = cli_of(daemon, {"Action": "bascule:ReadEventHistory", "Resource": "*"})
     shown = auditor("event", "explain", answer["EventId"], "--bus", bus)

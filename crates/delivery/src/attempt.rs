@@ -214,7 +214,7 @@ pub(crate) fn build_request(
 ) -> Result<(Payload, HttpParameters), AttemptOutcome> {
     let refused = |refused: &TransformError| {
         let code = match refused {
-            TransformError::Missing | TransformError::NotJson(_) => DeadLetterCode::InvalidJson,
+            TransformError::Missing | TransformError::NotJson => DeadLetterCode::InvalidJson,
             TransformError::TooLong | TransformError::ReadBudgetExceeded | TransformError::Parameter(_) => {
                 DeadLetterCode::InvalidParameter
             }

@@ -369,7 +369,7 @@ mod tests {
             (connection(basic(""), 0), false),
             (connection(oauth("c", "https://x"), 0), true),
             (connection(oauth("", "https://x"), 0), false),
-            (connection(oauth("c", "http://x"), 0), false),
+            (connection(oauth("c", "ftp://x"), 0), false),
             (connection(signing(&[&"A".repeat(32)]), 0), true),
             (connection(signing(&[&"A".repeat(32), &"A".repeat(88)]), 0), true),
             (connection(signing(&[]), 0), false),

@@ -64,8 +64,11 @@ pub enum TransformError {
     #[error("the event has no value at the input path")]
     Missing,
     /// The result is not valid JSON.
-    #[error("the transformed input is not valid JSON: {0}")]
-    NotJson(String),
+    #[error(
+        "the transformed input is not valid JSON. A variable inside quotes is not escaped, so its value must not have a \
+         quote or a line break. Write `<name>` without quotes around it"
+    )]
+    NotJson,
     /// The result exceeds the size limit.
     #[error("the transformed input has more than {} bytes", crate::limits::TRANSFORMED_LIMIT_BYTES)]
     TooLong,
@@ -123,7 +126,7 @@ impl Transform {
                     None => reserved(name, event, about),
                 };
                 template.render(&value).map_err(|unfit| match unfit {
-                    RenderError::NotJson(why) => TransformError::NotJson(why),
+                    RenderError::NotJson => TransformError::NotJson,
                     RenderError::TooLong => TransformError::TooLong,
                 })
             }

@@ -15,6 +15,7 @@ mod runs;
 mod tests;
 mod texts;
 mod to_api;
+mod webhooks;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -33,7 +33,7 @@ pub enum TemplateError {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RenderError {
     /// The result is not valid JSON.
-    NotJson(String),
+    NotJson,
     /// The result exceeds the size limit.
     TooLong,
 }
@@ -82,7 +82,7 @@ impl Template {
     /// Fails if the result is not valid JSON or is too large.
     pub fn render(&self, value: &dyn Fn(&str) -> Option<String>) -> Result<String, RenderError> {
         let text = self.filled(value)?;
-        json::validate(&text).map_err(RenderError::NotJson)?;
+        json::validate(&text).map_err(|_| RenderError::NotJson)?;
         Ok(text)
     }
 

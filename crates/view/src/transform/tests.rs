@@ -141,7 +141,7 @@ fn always_invalid_templates_are_rejected_at_compile_time() {
 #[test]
 fn event_specific_transform_errors_fail_the_delivery() {
     let compiled = |template: &str| Transform::compile("t", &input(template)).unwrap().apply(EVENT_TEXT, ABOUT);
-    assert!(matches!(compiled(r#"{"a": "<said>"}"#), Err(TransformError::NotJson(_))));
+    assert!(matches!(compiled(r#"{"a": "<said>"}"#), Err(TransformError::NotJson)));
     let missing = Transform::compile("t", &Input::Path("$.detail.missing".to_owned())).unwrap();
     assert_eq!(missing.apply(EVENT_TEXT, ABOUT), Err(TransformError::Missing));
     let long = format!("[{}]", vec!["<aws.events.event.json>"; 300].join(","));

@@ -15,6 +15,7 @@ use bascule_view::View;
 
 use super::live::{Leader, Live};
 use super::reasons::{Names, labelled, quote};
+use super::webhooks;
 use crate::record::{EndRecord, EventRecord, TargetName};
 
 /// One delivery, and all that is known about it.
@@ -88,7 +89,18 @@ impl Delivery<'_> {
     }
 
     fn say(&self, outcome: EventOutcome, reason: Reason, detail: &str) -> Diagnosis {
-        self.names().diagnosis(outcome, reason, detail)
+        let mut diagnosis = self.names().diagnosis(outcome, reason, detail);
+        if matches!(reason, Reason::Retrying | Reason::TargetRefused | Reason::TargetMissing | Reason::RetriesExhausted)
+            && let Some(advice) = self.webhook_advice()
+        {
+            diagnosis.advice = advice;
+        }
+        diagnosis
+    }
+
+    fn webhook_advice(&self) -> Option<String> {
+        let account = self.view.bus_by_uid(Uid(self.record.bus))?.account;
+        webhooks::advice(self.view, account, &self.arn()?, self.last_attempt()?)
     }
 
     fn ended(&self, end: &EndRecord) -> Diagnosis {
@@ -154,7 +166,7 @@ impl Delivery<'_> {
             (0, _) if has_queue => {
                 format!("The dead letter went to the {owner}, not to the target's dead-letter queue.")
             }
-            (0, _) => format!("The dead letter went to the {owner}."),
+            (0, _) => format!("The dead letter went to the {owner}'s list of dead letters."),
             (_, Some(queue)) => format!("The dead letter went to `{queue}`."),
             (_, None) => "The dead letter went to a queue that has been deleted since.".to_owned(),
         };
@@ -165,6 +177,9 @@ impl Delivery<'_> {
         };
         if let Some(from) = from.filter(|_| !matches!(reason, Reason::HopLimit | Reason::RegionHopLimit)) {
             diagnosis.advice += &self.names.fill(&format!(" Then run `bascule dead-letter redrive {{id}} {from}`."));
+            if reason == Reason::TargetMissing && self.names.group.is_empty() && self.webhook_advice().is_none() {
+                diagnosis.advice += &self.names().fill(" If you changed the ARN, add --fallback-target {target}.");
+            }
         }
         diagnosis
     }

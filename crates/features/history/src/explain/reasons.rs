@@ -290,7 +290,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
         Reason::Quarantined,
         "A validator of the bus found the event invalid, and kept it from the rules.",
         "Correct the schema or the validator, and run `bascule dead-letter redrive {id} --bus {bus}` within 14 days. \
-         `--skip-validation` releases the event as it is.",
+         `--skip-validation` releases the event as it is. If the event is wrong, correct its producer.",
     ),
     (
         Reason::SourceDeactivated,

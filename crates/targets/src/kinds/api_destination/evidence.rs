@@ -147,7 +147,7 @@ mod tests {
             (
                 Auth::None,
                 400,
-                r#"a "b"/cde a \"b\"/cde a \"b\"\/c a%20%22b%22%2Fcde"#,
+                r#"a "b"/cde a \"b\"/cde a \"b\"\/cde a%20%22b%22%2Fcde"#,
                 ". Reply: [secret] [secret] [secret] [secret]",
             ),
             (key(), 401, "Token key-0001, key-0001, bearer-1", ". Reply: [secret], [secret], [secret]"),
