@@ -54,7 +54,8 @@ def test_the_emulator_serves_plain_http_on_a_published_port(image: Image, podman
     name = "localhost/bascule:" + image.settings["Labels"]["org.opencontainers.image.version"]
     [line] = [it for it in (TREE / "docs/emulator.md").read_text().splitlines() if it.startswith("docker run ")]
     podman(*[name if word.startswith("localhost/bascule:") else word for word in line.split()[1:]])
-    wait_for("the emulator is healthy", lambda: succeeds(*podman.command("podman", "healthcheck", "run", "bascule")))
+    health = podman.command("curl", "--fail", "--max-time", "5", "http://127.0.0.1:4566/_bascule/health")
+    wait_for("the emulator is healthy", lambda: succeeds(*health))
     assert run(*podman.command(sys.executable, "-c", ROUND_TRIP)) == "aws.s3 eu-west-1\n"
 
 
