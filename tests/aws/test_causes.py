@@ -61,6 +61,16 @@ def test_a_local_webhook_takes_three_commands_and_is_audited(daemon, bus):
     eventually(lambda: url in json.dumps(daemon.bascule("audit", "lookup", "--event-name", "CreateApiDestination")))
 
 
+def test_an_event_is_delivered_after_a_redrive_to_a_corrected_target(daemon, bus):
+    with webhook(lambda _: (404, {}, "")) as (wrong, _), webhook() as (url, _):
+        hook(daemon, bus, wrong)
+        event = explained(daemon, bus)["EventId"]
+        hook(daemon, bus, url)
+        eventually(lambda: event in json.dumps(daemon.bascule("dead-letter", "list", "--bus", bus)))
+        daemon.bascule("dead-letter", "redrive", event, "--bus", bus, "--fallback-target", "t")
+        eventually(lambda: daemon.bascule("event", "explain", event, "--bus", bus)["Outcome"] == "DELIVERED")
+
+
 def test_plain_http_needs_its_own_range_when_it_is_stored_and_when_it_is_called(tmp_path):
     node = Daemon(tmp_path)
     with webhook() as (url, requests):

@@ -72,7 +72,7 @@ fn deeper<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a (dyn Error + 'stat
     }
 }
 
-const CLOSED: &str = "the server closed the connection before it had answered";
+const CLOSED: &str = "the server closed the connection before it had answered. It may have stopped, or expect TLS";
 
 fn of_socket(error: &io::Error) -> Option<&'static str> {
     Some(match error.kind() {

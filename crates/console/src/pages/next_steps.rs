@@ -67,6 +67,9 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
             Reason::TargetMissing if queue_name(arn).is_some() => {
                 (action("Create the queue", "create-queue")) (action("Edit the target", "put-target"))
             },
+            Reason::TargetMissing if arn.contains(":api-destination/") => {
+                (parts::button("Show the destinations", "/destinations")) (action("Edit the target", "put-target"))
+            },
             Reason::TargetMissing | Reason::TransformFailed | Reason::RequestInvalid => {
                 (action("Edit the target", "put-target"))
             },

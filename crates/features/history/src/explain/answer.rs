@@ -116,7 +116,9 @@ fn deliveries(facts: &Facts, names: Names<'_>, bus_arn: &str) -> Vec<Placed> {
         for target in asked_targets(&facts.query, record) {
             let live = facts.live.get(&(record.group, record.sequence, target.uid)).unwrap_or(&unknown);
             let mut shown = Delivery { view: &facts.query.view, record, target, live, names, bus_arn }.explain();
-            let is_superseded = !seen.insert(target.uid);
+            // A target that is put again with another ARN has a new uid, but takes the place of the old one.
+            let unnamed = (target.rule_name.is_empty() || target.target_id.is_empty()).then_some(target.uid);
+            let is_superseded = !seen.insert((&target.rule_name, &target.target_id, unnamed));
             if let Some(diagnosis) = shown.diagnosis.as_mut().filter(|_| is_superseded) {
                 diagnosis.advice.clear();
             }

@@ -19,8 +19,8 @@ fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
             "If you trust the new address, set it with `bascule destination update {destination} --endpoint URL`."
         }
         (401 | 403 | 407, _) => {
-            "The endpoint refused the login of the connection `{connection}`. Replace it with `bascule connection update \
-             {connection}`, or grant it the right at the endpoint."
+            "The connection `{connection}` has no login, or one that the endpoint refuses. Set one, such as with `bascule \
+             connection update {connection} --token-file FILE`, or grant it the right at the endpoint."
         }
         (404 | 405 | 410, _) => {
             "Check the URL and the method, and correct them with `bascule destination update {destination} --endpoint \
@@ -32,17 +32,18 @@ fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
         }
         (500.., _) => "Look for the cause in the endpoint's own log.",
         (_, DeadLetterCode::Timeout) => {
-            "Let the endpoint answer sooner, or give a rule's target a higher `--call-timeout-ms`. The endpoint may \
-             already have the event."
+            "Let the endpoint answer sooner, or repeat a rule's `bascule target put` with `--arn destination/{destination}` \
+             and a higher `--call-timeout-ms`. The endpoint may already have the event."
         }
         // Without a status, only the request for a token fails with this code.
         (_, DeadLetterCode::SdkClientError) => {
-            "Correct the OAuth client id, secret or URL of the connection with `bascule connection update {connection}`."
+            "Correct the OAuth login with `bascule connection update {connection} --oauth-client-id ID \
+             --oauth-client-secret-file FILE --oauth-endpoint URL`."
         }
         (_, DeadLetterCode::ConnectionFailure) => {
-            "Fix the service, or its URL with `bascule destination update {destination} --endpoint URL`; a port with TLS \
-             needs `https://`. To change TLS settings, repeat the login: `bascule connection update {connection} \
-             --no-login --tls-ca-file FILE`."
+            "Start the service, or correct the scheme, host or port with `bascule destination update {destination} \
+             --endpoint URL`. If the error is about a certificate, run `bascule connection update {connection} \
+             --tls-ca-file FILE --tls-server-name NAME` with its login or `--no-login`; that replaces all its TLS settings."
         }
         _ => return None,
     })
