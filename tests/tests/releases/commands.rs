@@ -166,6 +166,10 @@ fn without_volatile(name: &str, value: &Value) -> Value {
         }
         Value::Array(items) => items.iter().map(|item| without_volatile(name, item)).collect(),
         _ if name.ends_with("Time") || name.ends_with("AgeInSeconds") || PASSING.contains(&name) => json!("passing"),
+        // What failed must stay the same. The explanation after it may be reworded, like that of any error.
+        Value::String(text) if matches!(name, "ERROR_MESSAGE" | "LastErrorMessage") => {
+            without_ids(text.replace(". ", ": ").split(": ").next().unwrap_or_default()).into()
+        }
         Value::String(text) => without_ids(text).into(),
         other => other.clone(),
     }
