@@ -36,7 +36,7 @@ help() {
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
 ./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, Chromium, the clients and a release
-./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/compatibility.md
+./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/reference/compatibility.md
 ./x aws-sdk [go] [java] [js] [rust]
                      check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
 ./x clients [LANG...]
@@ -262,7 +262,7 @@ schema_suite() {
 ruff() {
     python_env
     "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python deploy/release \
-        docs/examples/python tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
+        examples/python tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
 }
 
 check() {
@@ -290,7 +290,7 @@ check_other_languages() {
     sh -n scripts/build-rocksdb
     sh -n scripts/fetch-schema-suite
     sh -n tests/aws/sdk/run
-    for script in clients/run clients/tools.sh clients/*/run docs/examples/go/build tests/aws/sdk/*/build tests/peers/install-*; do
+    for script in clients/run clients/tools.sh clients/*/run examples/go/build tests/aws/sdk/*/build tests/peers/install-*; do
         sh -n "$script"
     done
     say "Python"
@@ -301,11 +301,11 @@ check_other_languages() {
     say "client packages"
     clients/run check
     # The first command fails if Go is missing, or older than the example needs.
-    if (cd docs/examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
+    if (cd examples/go && GOTOOLCHAIN=local go list -m) >/dev/null 2>&1; then
         say "Go"
         locked peers tests/peers/install-grpc "$CARGO_TARGET_DIR/go-example"
     else
-        say "the Go example is NOT checked: it needs the Go version in docs/examples/go/go.mod"
+        say "the Go example is NOT checked: it needs the Go version in examples/go/go.mod"
     fi
     if command -v actionlint >/dev/null 2>&1; then
         say "workflows"

@@ -106,8 +106,8 @@ def test_the_example(node: Cluster) -> None:
 
 @pytest.mark.skipif(LANGUAGE == "rust", reason="the manual only links to the Rust examples")
 def test_the_manual_shows_the_example() -> None:
-    docs = Path(__file__).resolve().parents[2] / "docs"
+    docs = Path(__file__).resolve().parents[2] / "docs/guides"
     section = (docs / "clients.md").read_text().lower().index(f"\n## {LANGUAGE}\n")
     found = re.search(r"\[example\]\((.+?)\).*?```\w+\n(.*?)```", (docs / "clients.md").read_text()[section:], re.S)
-    assert found, f"docs/clients.md has no example for {LANGUAGE}"
+    assert found, f"docs/guides/clients.md has no example for {LANGUAGE}"
     assert " ".join(found[2].split()) in " ".join((docs / found[1]).read_text().split())

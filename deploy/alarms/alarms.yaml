@@ -1,4 +1,4 @@
-# Alarms for a whole account: `bascule apply` this folder. Add EventBusName and Rule to narrow one. See docs/alarms.md.
+# Alarms for a whole account: `bascule apply` this folder. Add EventBusName and Rule to narrow one. See docs/operate/alarms.md.
 Alarms:
 - Name: failed-invocations
   Description: Deliveries failed permanently. See docs/troubleshooting.md#dead-letters

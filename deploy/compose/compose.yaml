@@ -1,4 +1,4 @@
-# Runs one Bascule node with Docker Compose. Load the image of the release first; see docs/deploy.md.
+# Runs one Bascule node with Docker Compose. Load the image of the release first; see docs/operate/deploy.md.
 name: bascule
 
 services:

@@ -1,4 +1,4 @@
-# Turns on the account's own findings, and holds the queue for all findings. See docs/findings.md.
+# Turns on the account's own findings, and holds the queue for all findings. See docs/security/findings.md.
 # Replace the region and the account in all files of this folder, and `bascule apply` it without `--prune`.
 Detectors:
 - Name: default

@@ -1,4 +1,4 @@
-# Prometheus alerts for Bascule. They expect the scrape job `bascule`. See docs/alarms.md#prometheus-alerts.
+# Prometheus alerts for Bascule. They expect the scrape job `bascule`. See docs/operate/alarms.md#prometheus-alerts.
 groups:
 - name: bascule-buses
   rules:
@@ -59,7 +59,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A message has been in queue {{ $labels.queue }} for over 15 minutes.
-      runbook_url: docs/queues.md#finding-a-stalled-consumer
+      runbook_url: docs/guides/queues.md#finding-a-stalled-consumer
 
 - name: bascule-nodes
   rules:
@@ -167,34 +167,34 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: A key rotation waits.
-      runbook_url: docs/rotation.md#if-a-rotation-waits
+      runbook_url: docs/operate/rotation.md#if-a-rotation-waits
   - alert: BasculeQuotaNearlyUsed
     expr: max by (job, account, quota, archive) (bascule_quota_used / bascule_quota_limit) > 0.9
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: Account {{ $labels.account }} uses more than 90% of its quota {{ $labels.quota }}.
-      runbook_url: docs/quotas.md#watch-the-usage
+      runbook_url: docs/operate/quotas.md#watch-the-usage
   - alert: BasculeOldKeysAccepted
     expr: bascule_rotation_old_keys_accepted > 0
     for: 1h
     labels: {severity: warning}
     annotations:
       summary: The keys from before a rotation or a node's removal are still accepted.
-      runbook_url: docs/rotation.md#retire-the-old-keys
+      runbook_url: docs/operate/rotation.md#retire-the-old-keys
   - alert: BasculeListenerCertificateExpires
     expr: bascule_listener_cert_expiry_timestamp_seconds - time() < 7 * 86400
     labels: {severity: warning}
     annotations:
       summary: The certificate of the listener {{ $labels.listener }} on {{ $labels.instance }} expires within a week.
-      runbook_url: docs/security.md#server-certificates
+      runbook_url: docs/security/overview.md#server-certificates
   - alert: BasculeRegionLinkDown
     expr: bascule_region_link_up == 0 or bascule_region_link_lag_seconds > 600
     for: 1m
     labels: {severity: warning}
     annotations:
       summary: The link with {{ $labels.peer_region }} is down or behind.
-      runbook_url: docs/regions.md#when-a-link-is-down
+      runbook_url: docs/operate/regions.md#when-a-link-is-down
   - alert: BasculeAuditLogUnusable
     expr: bascule_audit_writable == 0
     labels: {severity: critical}
@@ -207,7 +207,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: No other node copies the audit records of {{ $labels.instance }}.
-      runbook_url: docs/audit.md#copies
+      runbook_url: docs/security/audit.md#copies
   - alert: BasculeAuditLogDamaged
     expr: bascule_audit_damaged_segments > 0
     for: 15m
@@ -220,13 +220,13 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: Audit records of {{ $labels.instance }} were lost or replaced.
-      runbook_url: docs/audit-verification.md#anchors
+      runbook_url: docs/security/audit-verification.md#anchors
   - alert: BasculeArchiveGap
     expr: bascule_archive_missing_events > 0
     labels: {severity: critical}
     annotations:
       summary: An archive lacks events on {{ $labels.instance }}.
-      runbook_url: docs/archives.md#gaps
+      runbook_url: docs/guides/archives.md#gaps
   - alert: BasculeDataDamaged
     expr: bascule_scrub_damaged == 1 or bascule_repair_in_progress == 1
     for: 15m
@@ -239,7 +239,7 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: Node {{ $labels.instance }} has repaired itself; check its disk.
-      runbook_url: docs/backup.md#repair
+      runbook_url: docs/operate/backup.md#repair
   - alert: BasculeBackupFailing
     expr: min by (job) (bascule_backup_failed) == 1
     for: 15m
@@ -260,4 +260,4 @@ groups:
     labels: {severity: warning}
     annotations:
       summary: The states or events of alarms cannot be stored.
-      runbook_url: docs/alarms.md#if-a-state-is-unknown
+      runbook_url: docs/operate/alarms.md#if-a-state-is-unknown

@@ -1,7 +1,7 @@
 """Puts events on the default bus and reads them from a queue: stock grpcio, and the stubs that protoc makes of proto/.
 
-    python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -r docs/examples/python/requirements.txt
-    /tmp/venv/bin/python docs/examples/python/put_and_receive.py --context ~/bascule/context.toml --count 10000
+    python3 -m venv /tmp/venv && /tmp/venv/bin/pip install -r examples/python/requirements.txt
+    /tmp/venv/bin/python examples/python/put_and_receive.py --context ~/bascule/context.toml --count 10000
 
 The context file is the one that `basculed dev` writes: `endpoint`, and the paths `ca`, `certificate` and `key`.
 Exit code 0: every event that was put came back.

@@ -1,6 +1,6 @@
 """Puts events with boto3 into the first of two regions that works.
 
-    python3 docs/examples/python/put_with_failover.py us-east-1 eu-west-1
+    python3 examples/python/put_with_failover.py us-east-1 eu-west-1
 
 The arguments are profiles in ~/.aws/config. Each has its own `region`, `endpoint_url`, `ca_bundle` and credentials.
 """

@@ -1,4 +1,4 @@
-"""Fixtures for all tests of the AWS endpoint, and the check that docs/compatibility.md matches them."""
+"""Fixtures for all tests of the AWS endpoint, and the check that docs/reference/compatibility.md matches them."""
 
 import difflib
 import os
@@ -11,7 +11,7 @@ from harness.daemon import Daemon, isolate
 
 pytest_plugins = ["harness.routing"]
 
-PAGE = Path(__file__).parents[2] / "docs/compatibility.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/compatibility.md"
 
 isolate()
 
@@ -50,8 +50,10 @@ def nobody(daemon):
 
 
 def pytest_addoption(parser):
-    parser.addoption("--check-docs", action="store_true", help="fail if docs/compatibility.md differs from this run")
-    parser.addoption("--update-docs", action="store_true", help="write docs/compatibility.md from this run")
+    parser.addoption(
+        "--check-docs", action="store_true", help="fail if docs/reference/compatibility.md differs from this run"
+    )
+    parser.addoption("--update-docs", action="store_true", help="write docs/reference/compatibility.md from this run")
     parser.addoption("--part", help="run only this one of --parts")
     parser.addoption("--parts", type=str.split, help="the names of all parts, separated by spaces")
     parser.addoption("--records", type=Path, help="the folder in which the parts leave their records")
@@ -89,5 +91,7 @@ def pytest_sessionfinish(session, exitstatus):
     elif session.config.getoption("--check-docs"):
         changes = list(difflib.unified_diff(PAGE.read_text().splitlines(), coverage.page().splitlines(), n=0))
         if changes:
-            print("", *changes, "docs/compatibility.md is out of date. Run `./x aws --update-docs`.", sep="\n")
+            print(
+                "", *changes, "docs/reference/compatibility.md is out of date. Run `./x aws --update-docs`.", sep="\n"
+            )
             session.exitstatus = pytest.ExitCode.TESTS_FAILED

@@ -117,7 +117,7 @@ def test_secrets_and_payloads_are_never_recorded(daemon, events, sqs, iam):
 
 
 def test_the_documented_hash_matches(daemon, events):
-    page, example = (Path(__file__).parents[2] / "docs/audit-records.md").read_text(), {}
+    page, example = (Path(__file__).parents[2] / "docs/security/audit-records.md").read_text(), {}
     exec(re.search(r"```python\n(.*?)```", page, re.S)[1], example)
     extras = {"Resources": ["a", "b"], "Time": datetime(2026, 1, 2, tzinfo=UTC), "TraceHeader": "t"}
     entries = [event("default", '{"ä": 1}') | extras, {"Source": "s", "DetailType": "d", "Detail": "{}"}]

@@ -100,7 +100,7 @@ def deny(action="*", resource="*", **condition):
 
 
 class Caller:
-    """Makes up requests with these keys. They do not count for docs/compatibility.md."""
+    """Makes up requests with these keys. They do not count for docs/reference/compatibility.md."""
 
     def __init__(self, daemon, keys, ids=()):
         # The ids that the server chose, by the member that takes them.

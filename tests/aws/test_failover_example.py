@@ -10,7 +10,7 @@ import pytest
 from harness import eventually
 from harness.daemon import Daemon
 
-EXAMPLE = runpy.run_path(str(Path(__file__).parents[2] / "docs/examples/python/put_with_failover.py"))
+EXAMPLE = runpy.run_path(str(Path(__file__).parents[2] / "examples/python/put_with_failover.py"))
 
 
 def profile(daemon):

@@ -15,7 +15,7 @@ from harness import eventually, policy, refused, unique
 from harness.daemon import Daemon
 from harness.routing import EVERYTHING, TRUST, Inbox, entry
 
-PAGE = Path(__file__).parents[2] / "docs/role-tokens.md"
+PAGE = Path(__file__).parents[2] / "docs/security/role-tokens.md"
 INVOKE = {"Action": ["events:InvokeApiDestination", "sqs:SendMessage"], "Resource": "*"}
 
 

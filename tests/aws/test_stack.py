@@ -110,7 +110,9 @@ def test_script(daemon, events, sqs, iam):
 
 
 @pytest.mark.terraform
-@pytest.mark.skipif("BASCULE_OPENTOFU" not in os.environ, reason="BASCULE_OPENTOFU is not set (see docs/testing.md)")
+@pytest.mark.skipif(
+    "BASCULE_OPENTOFU" not in os.environ, reason="BASCULE_OPENTOFU is not set (see docs/internals/testing.md)"
+)
 def test_terraform(daemon, events, sqs, iam, tmp_path, receiver):
     name = unique("stack")
     (secret := tmp_path / "secret.txt").write_text("made-up")

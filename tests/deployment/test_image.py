@@ -52,7 +52,9 @@ def test_the_image_routes_an_event_as_its_user(image: Image, podman: Podman) -> 
 
 def test_the_emulator_serves_plain_http_on_a_published_port(image: Image, podman: Podman) -> None:
     name = "localhost/bascule:" + image.settings["Labels"]["org.opencontainers.image.version"]
-    [line] = [it for it in (TREE / "docs/emulator.md").read_text().splitlines() if it.startswith("docker run ")]
+    [line] = [
+        it for it in (TREE / "docs/guides/test-in-ci.md").read_text().splitlines() if it.startswith("docker run ")
+    ]
     podman(*[name if word.startswith("localhost/bascule:") else word for word in line.split()[1:]])
     health = podman.command("curl", "--fail", "--max-time", "5", "http://127.0.0.1:4566/_bascule/health")
     wait_for("the emulator is healthy", lambda: succeeds(*health))

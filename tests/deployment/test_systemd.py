@@ -64,7 +64,7 @@ def old_package(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def install(machine: Machine, package: Path) -> None:
     if not (machine.lan.shared / package.name).exists():
         shutil.copy(package, machine.lan.shared)
-    _, command = manual("production.md", "Install")
+    _, command = manual("operate/production.md", "Install")
     machine.run(f"rm -f ./*.deb; ln -s /mnt/{package.name} .\n{command}")
 
 
@@ -75,9 +75,9 @@ def new_machine(lan: Lan, package: Path) -> Machine:
 
 
 def configure_by_hand(machine: Machine) -> None:
-    (text,) = manual("production.md", "Configure", "toml")
+    (text,) = manual("operate/production.md", "Configure", "toml")
     machine.write(CONFIG, text.replace("node1", machine.name).replace("zone-1", zone(machine)))
-    machine.run(manual("production.md", "Configure")[0])
+    machine.run(manual("operate/production.md", "Configure")[0])
 
 
 def zone(machine: Machine) -> str:
@@ -85,7 +85,7 @@ def zone(machine: Machine) -> str:
 
 
 def new_token(issuer: Machine, machine: Machine) -> str:
-    _, create = manual("production.md", "Join the other nodes")
+    _, create = manual("operate/production.md", "Join the other nodes")
     (token,) = re.findall(r"bascule1\.\S+", issuer.run(create.replace("zone-2", zone(machine))))
     return str(token)
 
@@ -111,9 +111,9 @@ def single_node(lan: Lan, package: Path) -> Machine:
 
 def three_nodes(lan: Lan, package: Path) -> list[Machine]:
     machines = [new_machine(lan, package) for _ in range(3)]
-    (init,) = manual("production.md", "Start the first node")
+    (init,) = manual("operate/production.md", "Start the first node")
     printed = re.findall(r"bascule-setup join .*", machines[0].run(init))
-    shown, _ = manual("production.md", "Join the other nodes")
+    shown, _ = manual("operate/production.md", "Join the other nodes")
     assert re.sub(r"bascule1\.\S+", "TOKEN", printed[0]) == shown.strip()
     for machine, join in zip(machines[1:], printed, strict=True):
         machine.run(join)
@@ -168,7 +168,7 @@ def steady_puts(machine: Machine) -> Iterator[None]:
 
 def test_three_machines_form_a_cluster_as_the_manual_says(lan: Lan, package: Path) -> None:
     first, *others = three_nodes(lan, package)
-    (check,) = manual("production.md", "Check")
+    (check,) = manual("operate/production.md", "Check")
     wait_for("the status shows no problems", lambda: "no problems found" in first.run(check))
     nodes = status(first)["Nodes"]
     assert [node["Zone"] for node in nodes] == ["zone-1", "zone-2", "zone-3"]
@@ -272,7 +272,7 @@ def test_a_reload_fails_if_the_configuration_is_invalid(lan: Lan, package: Path,
 
 def test_an_unattended_upgrade_from_0_3_0_keeps_the_configuration(lan: Lan, package: Path, old_package: Path) -> None:
     first, *others = machines = [new_machine(lan, old_package) for _ in range(3)]
-    init, join = manual("production.md", "Create the nodes")
+    init, join = manual("operate/production.md", "Create the nodes")
     for machine in machines:
         configure_by_hand(machine)
     first.run(init)
@@ -280,7 +280,7 @@ def test_an_unattended_upgrade_from_0_3_0_keeps_the_configuration(lan: Lan, pack
         machine.run(join.replace("TOKEN", new_token(first, machine)))
     wait_for_margin(first)
     first.run("cp /etc/bascule/pki/authority.pem /etc/bascule/pki/operator.* .")
-    first.run(manual("production.md", "Connect operators and applications")[0])
+    first.run(manual("operate/production.md", "Connect operators and applications")[0])
     add_route(first.bascule)
 
     with steady_puts(first):
@@ -332,7 +332,7 @@ def test_a_backup_is_restored_as_the_manual_says(lan: Lan, package: Path, place:
     first.bascule("backup", "create", "/mnt/backups/monday.backup")
     first.run("cp -r /etc/bascule/keys/root.key /etc/bascule/keys/managed /mnt/safe")
 
-    move_aside, copy_keys, restore, start = manual("backup.md", "Restore")
+    move_aside, copy_keys, restore, start = manual("operate/backup.md", "Restore")
     if place == "same machine":
         restored, other = first, second
         restored.run(move_aside)
@@ -347,7 +347,7 @@ def test_a_backup_is_restored_as_the_manual_says(lan: Lan, package: Path, place:
     assert not restored.run("find /var/lib/bascule /etc/bascule/keys /etc/bascule/pki ! -user bascule")
     expect_event(restored.bascule, order)
 
-    join, _ = manual("production.md", "Join the other nodes")
+    join, _ = manual("operate/production.md", "Join the other nodes")
     join = join.replace("node2", other.name).replace("zone-2", zone(other))
     other.run(join.replace("TOKEN", new_token(restored, other)))
     wait_for("the other node is ready", lambda: other.succeeds("basculed health"))

@@ -35,7 +35,7 @@ TESTS = {
         ("crates/cli/src/main.rs", "cli tidy archives aws manual"),
         ("crates/model/src/arn/tests.rs", "model tidy manual"),
         ("crates/features/model/src/tests.rs", "model tidy manual"),
-        ("docs/queues.md", "tidy aws manual"),
+        ("docs/guides/queues.md", "tidy aws manual"),
         ("README.md", "tidy aws manual"),
         ("tests/tests/operator/shell.rs", "tidy archives manual"),
         ("tests/tests/simulation/disk.rs", "simulation tidy manual"),

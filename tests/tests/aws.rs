@@ -26,7 +26,7 @@ parts!(
     schemas, sqs, sts, webhooks, others
 );
 
-/// The part that ends last also checks that `docs/compatibility.md` is current: see `tests/aws/harness/parts.py`.
+/// The part that ends last also checks that `docs/reference/compatibility.md` is current: see `tests/aws/harness/parts.py`.
 fn run_part(part: &str) -> Outcome {
     // With `=`, pytest does not take a value for the path of a test.
     let (own, all) = (format!("--part={part}"), format!("--parts={}", PARTS.join(" ")));

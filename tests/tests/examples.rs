@@ -61,7 +61,7 @@ async fn python_example_receives_the_events_it_puts() -> Outcome {
         return Ok(());
     }
     let daemon = Daemon::start(&Options::default())?;
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/examples/python/put_and_receive.py");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/python/put_and_receive.py");
     let context = daemon.context_path();
     let events = if is_long() { 10_000 } else { 500 };
     let count = events.to_string();

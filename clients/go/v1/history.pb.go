@@ -283,7 +283,7 @@ func (EventOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_v1_history_proto_rawDescGZIP(), []int{2}
 }
 
-// Why an event did or did not arrive. docs/history.md says what to do for each.
+// Why an event did or did not arrive. docs/operate/history.md says what to do for each.
 type DiagnosisReason int32
 
 const (

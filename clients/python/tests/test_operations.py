@@ -12,7 +12,7 @@ OPERATIONS = {
     it.path: it for service in Service.__subclasses__() for it in vars(service).values() if isinstance(it, Operation)
 }
 RULES = {path.rpartition("/")[2]: it.rule for path, it in OPERATIONS.items()}
-# The first two lines are the list in docs/api.md. The last has those that return a secret only once.
+# The first two lines are the list in docs/reference/api.md. The last has those that return a secret only once.
 NEVER_REPEATED = """
     PutEvents SendMessage PutLogEvents PurgeQueue PurgeDeadLetters RedriveDeadLetters RedriveDeadLetterQueue
     TestTarget ResendEvent

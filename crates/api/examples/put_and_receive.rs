@@ -1,4 +1,4 @@
-//! Puts one event, receives it from the queue `orders` and acknowledges it. `docs/clients.md` sets up the route.
+//! Puts one event, receives it from the queue `orders` and acknowledges it. `docs/guides/clients.md` sets up the route.
 //!
 //! Run `cargo run -p bascule-api --features client --example put_and_receive -- CONTEXT`.
 

@@ -62,7 +62,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
 #[must_use]
 pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
     let text = "to do: the keys from before the last rotation are still accepted, also from a removed node. Give clients \
-                new certificates, then run `bascule cluster rotation retire` (docs/rotation.md)";
+                new certificates, then run `bascule cluster rotation retire` (docs/operate/rotation.md)";
     response.accepts_old_keys().then(|| text.to_owned())
 }
 
@@ -75,7 +75,7 @@ fn expiry_warning(it: &EndingCertificate) -> String {
     match it.owner() {
         CertificateOwner::Authority => format!(
             "the cluster's certificate authority `{identity}` expires at {until}, and so do all certificates \
-             it issued: rotate and retire it before then (docs/rotation.md)"
+             it issued: rotate and retire it before then (docs/operate/rotation.md)"
         ),
         CertificateOwner::Node => format!(
             "the responding node's certificate `{identity}` expires at {until} and could not be renewed: {}",

@@ -113,7 +113,7 @@ pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Respo
         "ListResourceTags" => tags::list(call).await,
         other => {
             let message = format!(
-                "Bascule has no KMS operation '{}'. It only manages keys for buses, archives, queues and connections. See docs/compatibility.md.",
+                "Bascule has no KMS operation '{}'. It only manages keys for buses, archives, queues and connections. See docs/reference/compatibility.md.",
                 excerpt(other)
             );
             return Err(AwsError::new(400, "UnknownOperationException", message));

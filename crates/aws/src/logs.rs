@@ -119,8 +119,10 @@ async fn run(operation: &str, call: Call<'_>) -> Result<Output, AwsError> {
         "DeleteDelivery" => deliveries::delete(call).await,
         "DescribeDeliveries" => deliveries::list(call).await,
         other => {
-            let message =
-                format!("Bascule has no CloudWatch Logs operation '{}'. See docs/log-groups.md.", excerpt(other));
+            let message = format!(
+                "Bascule has no CloudWatch Logs operation '{}'. See docs/guides/log-groups.md.",
+                excerpt(other)
+            );
             return Err(AwsError::new(400, "UnknownOperationException", message));
         }
     })

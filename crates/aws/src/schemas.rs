@@ -91,7 +91,7 @@ pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Respo
     let Some(route) = route(request) else {
         let message = format!(
             "The service 'schemas' has no operation at {} '{}'. Bascule does not generate code bindings. See \
-             docs/compatibility.md.",
+             docs/reference/compatibility.md.",
             request.method,
             excerpt(&request.path)
         );

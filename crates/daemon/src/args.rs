@@ -211,7 +211,7 @@ pub struct Config {
 pub enum ConfigVerb {
     /// Print the JSON Schema of the configuration file.
     Schema,
-    /// Print the documentation of all settings (docs/configuration.md).
+    /// Print the documentation of all settings (docs/reference/configuration.md).
     Docs,
     /// Print each setting's effective value and where it was set.
     Print(Print),

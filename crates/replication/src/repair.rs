@@ -2,7 +2,7 @@
 //!
 //! The node first stops. Every group must then elect a new leader and commit an entry without it, which proves that the
 //! others have all committed entries. That leader's term becomes the replica's *term floor*: the node never again
-//! follows an earlier leader, or votes for a log without an entry of that term. `docs/design-decisions.md` has the
+//! follows an earlier leader, or votes for a log without an entry of that term. `docs/internals/design-decisions.md` has the
 //! argument.
 
 use std::collections::{BTreeMap, BTreeSet};

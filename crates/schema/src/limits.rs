@@ -1,4 +1,4 @@
-//! The limits on schemas and on the work of validating an event. `docs/schemas.md` lists them.
+//! The limits on schemas and on the work of validating an event. `docs/guides/schemas.md` lists them.
 
 /// The length of a schema.
 pub const CONTENT_LIMIT_CHARS: usize = 100_000;

@@ -1,4 +1,4 @@
-# The chart's settings and their defaults. See docs/deploy.md.
+# The chart's settings and their defaults. See docs/operate/deploy.md.
 
 image:
   # Required: where you pushed the image. No public registry has it.
@@ -13,13 +13,13 @@ image:
 region: eu-central-1
 account: "000000000000"
 
-# The number of nodes: 1, or 3 to 15. Before you lower it, see docs/deploy.md#change-the-number-of-nodes.
+# The number of nodes: 1, or 3 to 15. Before you lower it, see docs/operate/deploy.md#change-the-number-of-nodes.
 replicas: 3
 
 # Whether a new cluster forms if the volumes of all pods are empty. Turn it off once the cluster exists.
 formCluster: true
 
-# The text of basculed.toml; see docs/configuration.md. It is stored in an annotation of each pod, so put no secret here.
+# The text of basculed.toml; see docs/reference/configuration.md. It is stored in an annotation of each pod, so put no secret here.
 # Keep `limits.stop_ms` below 90000, or Kubernetes may kill a node that is stopping.
 # The chart overrides the listeners, the paths of data and keys, and the names and zone of each node.
 config: ""
@@ -27,24 +27,24 @@ config: ""
 # Further names for the server certificates, such as that of a load balancer.
 tlsNames: []
 
-# A server certificate from another CA than the cluster's; see docs/deploy.md#server-certificates.
+# A server certificate from another CA than the cluster's; see docs/operate/deploy.md#server-certificates.
 serverCertificate:
   # A Secret with tls.crt, tls.key and ca.crt.
   secretName: ""
   # Has cert-manager write that Secret, which then needs no name. For example: {kind: ClusterIssuer, name: company}
   issuerRef: {}
 
-# The public half of the recovery key; see docs/backup.md#the-recovery-key.
+# The public half of the recovery key; see docs/operate/backup.md#the-recovery-key.
 recoveryPublicKey: ""
 
-# Encrypts the key files; see docs/deploy.md#the-seal. It needs a recovery key.
+# Encrypts the key files; see docs/operate/deploy.md#the-seal. It needs a recovery key.
 seal:
   # A Secret whose entry `secret` has at least 32 random characters.
   secretName: ""
   # While you change the seal: the earlier Secret.
   previousSecretName: ""
 
-# Scheduled backups; see docs/deploy.md#backups. They need a recovery key. Empty values and 0 keep the daemon's defaults.
+# Scheduled backups; see docs/operate/deploy.md#backups. They need a recovery key. Empty values and 0 keep the daemon's defaults.
 backup:
   # s3://BUCKET/PREFIX, or the path of a volume in extraVolumeMounts that all pods share. If empty, there are none.
   location: ""
@@ -57,7 +57,7 @@ backup:
   # A Secret whose entry `credentials` has the form of ~/.aws/credentials. Without it, the ServiceAccount needs a role.
   credentialsSecretName: ""
 
-# Makes a new cluster begin from a backup; see docs/deploy.md#restore. It never changes a cluster that exists.
+# Makes a new cluster begin from a backup; see docs/operate/deploy.md#restore. It never changes a cluster that exists.
 restore:
   # A location, for its newest backup, or a name that `bascule backup list` shows.
   from: ""
@@ -67,7 +67,7 @@ restore:
 # Whether to serve the AWS endpoint, on port 6471.
 awsEndpoint: false
 
-# Lets the pods of this Kubernetes cluster log in with their tokens; see docs/workload-login.md.
+# Lets the pods of this Kubernetes cluster log in with their tokens; see docs/security/workload-login.md.
 # It also serves the AWS endpoint, and gives the nodes the token of their ServiceAccount.
 workloadLogin: false
 
@@ -83,7 +83,7 @@ service:
   # For the types NodePort and LoadBalancer. With Cluster, nodes see the address of a machine instead of the sender's.
   externalTrafficPolicy: Local
 
-# The addresses or ranges of load balancers that send the PROXY protocol; see docs/deploy.md#load-balancers.
+# The addresses or ranges of load balancers that send the PROXY protocol; see docs/operate/deploy.md#load-balancers.
 proxyProtocolFrom: []
 
 # The label of machines over whose values the pods are spread evenly. It needs three values.

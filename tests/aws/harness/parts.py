@@ -1,4 +1,4 @@
-"""Splits the tests into parts that run side by side, and joins their records for docs/compatibility.md.
+"""Splits the tests into parts that run side by side, and joins their records for docs/reference/compatibility.md.
 
 Each part that passes stores its record. A part that then finds the records of all parts checks the page, so the last
 one to end always does. Records are stored under a hash of the tests and programs, so older ones never count.

@@ -166,7 +166,7 @@ impl Peer for Fake {
     }
 }
 
-/// The program in `docs/examples/go`, as `tests/peers/install-grpc` builds it.
+/// The program in `examples/go`, as `tests/peers/install-grpc` builds it.
 pub struct Example {
     address: SocketAddr,
     front: SocketAddr,

@@ -1,4 +1,4 @@
-// Added to the example in docs/examples/go, so that a test can make it fail events.
+// Added to the example in examples/go, so that a test can make it fail events.
 package main
 
 import (

@@ -41,7 +41,7 @@ fn every_example_is_accepted() -> Outcome {
 
 #[test]
 fn generated_files_are_up_to_date() -> Outcome {
-    for (verb, path) in [("schema", "config/basculed.schema.json"), ("docs", "docs/configuration.md")] {
+    for (verb, path) in [("schema", "config/basculed.schema.json"), ("docs", "docs/reference/configuration.md")] {
         let text = fs::read_to_string(root().join(path)).with_context(|| path.to_owned())?;
         let printed = basculed(&["config", verb])?;
         ensure!(text == printed, "{path} is old: `./x cargo run -q -p bascule-daemon -- config {verb} > {path}`");

@@ -1,4 +1,4 @@
-//! Generates docs/cli.md from the programs' help, and checks every command in the manual against that help.
+//! Generates docs/reference/cli.md from the programs' help, and checks every command in the manual against that help.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use bascule_tests::binaries::Program;
 
 use super::pages::{self, root};
 
-/// The part of docs/cli.md after this line is generated.
+/// The part of docs/reference/cli.md after this line is generated.
 const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo test --test daemons manual:: -->\n";
 
 /// The help text of each command, such as `bascule rule put`.
@@ -62,7 +62,7 @@ fn unknown_word<'a>(all: &Help, words: &[&'a str]) -> Option<&'a str> {
 }
 
 fn check_reference(all: &Help) -> Outcome {
-    let path = root().join("docs/cli.md");
+    let path = root().join("docs/reference/cli.md");
     let page = fs::read_to_string(&path)?;
     let introduction = page.split(MARKER).next().unwrap_or_default();
     let mut expected = format!("{introduction}{MARKER}\n| Command | Purpose |\n|---|---|\n");
@@ -72,7 +72,7 @@ fn check_reference(all: &Help) -> Outcome {
     if std::env::var_os("BASCULE_BLESS").is_some() {
         return Ok(fs::write(path, expected)?);
     }
-    ensure!(page == expected, "docs/cli.md is out of date: {MARKER}");
+    ensure!(page == expected, "docs/reference/cli.md is out of date: {MARKER}");
     Ok(())
 }
 

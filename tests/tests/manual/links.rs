@@ -58,7 +58,9 @@ fn the_readme_lists_every_page() -> Outcome {
 
 #[test]
 fn broken_links_are_detected() {
-    for (link, expected) in [("#install", true), ("#nowhere", false), ("docs/api.md", true), ("docs/none.md", false)] {
+    for (link, expected) in
+        [("#install", true), ("#nowhere", false), ("docs/reference/api.md", true), ("docs/none.md", false)]
+    {
         assert_eq!(resolves(&root().join("README.md"), link), expected, "{link}");
     }
 }

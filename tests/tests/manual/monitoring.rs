@@ -16,12 +16,14 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 /// Another test compares the documented names with the code, but without their suffixes.
 #[test]
 fn every_metric_of_an_alert_or_panel_is_documented() -> Outcome {
-    let page = fs::read_to_string(root().join("docs/metrics.md"))?;
+    let page = fs::read_to_string(root().join("docs/operate/monitoring.md"))?;
     let (documented, mut problems, mut checked) = (metric_names(&page), Vec::new(), 0);
     for (path, text) in pages::files("deploy/prometheus", "")?.into_iter().chain(pages::files("deploy/grafana", "")?) {
         let used = metric_names(&text);
         checked += used.len();
-        problems.extend(used.difference(&documented).map(|name| format!("{path}: docs/metrics.md lacks `{name}`")));
+        problems.extend(
+            used.difference(&documented).map(|name| format!("{path}: docs/operate/monitoring.md lacks `{name}`")),
+        );
     }
     pages::report(&problems, checked, 50)
 }

@@ -91,9 +91,9 @@ fn every_metric_exists_and_is_documented() -> Outcome {
     let not_metrics =
         ["bascule_", "bascule_bin", "bascule_findings", "bascule_internal", "bascule_security", "bascule_test"];
     let defined: BTreeSet<_> = names.filter(|it| !not_metrics.contains(&&**it)).map(|it| metric_stem(&it)).collect();
-    let documented = metrics_in(&pages["docs/metrics.md"]);
+    let documented = metrics_in(&pages["docs/operate/monitoring.md"]);
     let mut problems: Vec<_> =
-        defined.difference(&documented).map(|it| format!("docs/metrics.md lacks {it}")).collect();
+        defined.difference(&documented).map(|it| format!("docs/operate/monitoring.md lacks {it}")).collect();
     for (name, page) in &pages {
         problems.extend(metrics_in(page).difference(&defined).map(|it| format!("{name}: there is no metric {it}")));
     }

@@ -17,7 +17,7 @@ fn has_test(source: &str, name: &str) -> bool {
 
 #[test]
 fn every_threat_names_tests_that_exist() -> Outcome {
-    let page = fs::read_to_string(root().join("docs/threat-model.md"))?;
+    let page = fs::read_to_string(root().join("docs/security/threat-model.md"))?;
     let rows: Vec<_> = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| Threat |")).collect();
     let mut problems = Vec::new();
     for row in &rows {

@@ -22,7 +22,7 @@ for _ in $(seq 600); do [ -e bascule-dev/context.toml ] && break; sleep 0.1; don
 fn quick_start_and_getting_started_work_as_printed() -> Outcome {
     let pages = pages::pages()?;
     let quick_start = pages["README.md"].split("\n## ").find(|section| section.starts_with("Quick start"));
-    let text = format!("{}{}", quick_start.context("no quick start")?, pages["docs/getting-started.md"]);
+    let text = format!("{}{}", quick_start.context("no quick start")?, pages["docs/start/getting-started.md"]);
     let blocks = pages::blocks(&text, "sh");
     let (daemon, commands) = blocks.split_first().context("no commands")?;
     let script = format!("set -eo pipefail\n{}{IN_BACKGROUND}{}", daemon.trim(), commands.concat());

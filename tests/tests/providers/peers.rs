@@ -125,7 +125,7 @@ impl Peer {
         std::os::unix::fs::symlink("vault-ca.pem", self.path("ca.pem"))?;
         let mount = async || Ok(self.vault("sys/mounts/transit", json!({ "type": "transit" })).await.ok());
         until("Vault starts", 4 * WAIT_TIMEOUT, mount).await?;
-        let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/key-providers.md"))?;
+        let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/key-providers.md"))?;
         self.vault("sys/policies/acl/bascule", json!({ "policy": between(&manual, "```hcl", "```")? })).await?;
         let created = self.vault("auth/token/create", json!({ "policies": ["bascule"] })).await?;
         let token = between(&created, "\"client_token\":\"", "\"")?.to_owned();

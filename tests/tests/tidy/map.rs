@@ -6,7 +6,7 @@ use std::fs;
 use super::daemon_layers::LAYERS;
 use super::project::{self, Finding};
 
-const MAP: &str = "docs/architecture.md";
+const MAP: &str = "docs/internals/architecture.md";
 /// The map must end before this line.
 const FIRST_SCREEN_LINES: usize = 40;
 /// The column at which a row's explanation starts.

@@ -27,7 +27,7 @@ pub fn problem(archive: &IncompleteArchive) -> String {
         lost => format!("no checked replica has {lost} of them, so reads and replays skip those"),
     };
     format!(
-        "archive `{}` lacks {missing} on {}: {outlook}. See docs/archives.md#gaps",
+        "archive `{}` lacks {missing} on {}: {outlook}. See docs/guides/archives.md#gaps",
         archive.archive_arn,
         nodes(&archive.node_ids)
     )

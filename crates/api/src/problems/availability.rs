@@ -13,7 +13,7 @@ pub fn outage(status: &DescribeClusterResponse) -> Option<String> {
     let own = status.seen_from_node_id;
     let advice = if !silent.is_empty() {
         "Start the nodes that are down, or check the network. If they are permanently lost, save what is left with \
-         `bascule backup create`, then see `bascule cluster recover --help` and docs/recovery.md"
+         `bascule backup create`, then see `bascule cluster recover --help` and docs/operate/recovery.md"
     } else if status.groups.iter().any(|group| group.leader_node_id != 0 && group.quorum_margin < 0) {
         "Too many replicas are behind: ask again in a few seconds, and check the nodes' disks"
     } else {

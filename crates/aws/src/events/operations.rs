@@ -77,7 +77,7 @@ pub(super) fn find(name: &str) -> Result<&'static Operation, AwsError> {
         .ok_or_else(|| {
             let message = match name {
                 "" => "The header X-Amz-Target must name an operation, such as AWSEvents.PutEvents.".to_owned(),
-                _ => format!("Bascule has no operation {}. See docs/compatibility.md.", excerpt(name)),
+                _ => format!("Bascule has no operation {}. See docs/reference/compatibility.md.", excerpt(name)),
             };
             AwsError::new(400, "UnknownOperationException", message)
         })

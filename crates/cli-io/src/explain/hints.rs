@@ -16,12 +16,12 @@ pub(super) const RECOVERY: &str =
     "run the command on the surviving node, as the daemon's user, while the node is stopped";
 /// For a refused `bascule login`.
 pub const LOGIN_REFUSED: &str = "check the token's issuer and audience with `bascule oidc-provider list`, and the \
-                                 role's trust policy; see docs/workload-login.md";
+                                 role's trust policy; see docs/security/workload-login.md";
 /// For a `bascule login` without a usable answer.
 pub const LOGIN_UNAVAILABLE: &str = "check that `--url` is the AWS endpoint (`listen.aws`), and that `--ca` has the CA \
                                      of its certificate; then try again";
 /// The hint for a backup command that failed on this machine.
-pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/backup.md";
+pub(super) const BACKUP: &str = "fix the cause and run the command again; see docs/operate/backup.md";
 /// The hint for a second connection to the same AWS account, region and services.
 const CLAIM: &str = "use the existing connection, or limit this one to some services with `--aws-service`";
 
@@ -175,7 +175,7 @@ pub(super) fn special(operation: &str, reason: Reason, cause: Option<Cause>) -> 
         }
         (_, Some(Cause::SchemaNotJson)) => "give valid JSON, not YAML; to read it from a file, use `--content @FILE`",
         (_, Some(Cause::PartnerKeyForm)) => {
-            "to read a key from a file, use `--signing-key @FILE`; docs/partners.md shows how to make one"
+            "to read a key from a file, use `--signing-key @FILE`; docs/guides/partners.md shows how to make one"
         }
         _ => return None,
     })

@@ -21,7 +21,7 @@ pub fn status(status: &DescribeRotationResponse) -> CommandOutput {
     if status.accepts_old_keys && !status.in_progress {
         lines.push("certificates and sessions that were issued under earlier keys are still accepted".to_owned());
         lines.extend(status.old_clients.iter().map(|client| format!("  needs a new certificate: {client}")));
-        lines.push("to end that, run `bascule cluster rotation retire` (docs/rotation.md)".to_owned());
+        lines.push("to end that, run `bascule cluster rotation retire` (docs/operate/rotation.md)".to_owned());
     }
     parts.push(OutputBlock::Block(lines));
     CommandOutput::new(parts, Record::with_empty_lists(status))

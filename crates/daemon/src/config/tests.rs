@@ -317,7 +317,7 @@ fn golden(path: &str, command: &str, text: &str) {
 #[test]
 fn checked_in_schema_and_reference_are_up_to_date() {
     golden("config/basculed.schema.json", "config schema", &schema::schema());
-    golden("docs/configuration.md", "config docs", &reference::page());
+    golden("docs/reference/configuration.md", "config docs", &reference::page());
 }
 
 #[test]

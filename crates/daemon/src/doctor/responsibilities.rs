@@ -255,7 +255,7 @@ mod tests {
                 writeln!(tables, "| {description} | {evidence} |").unwrap();
             }
         }
-        let page = include_str!("../../../../docs/responsibilities.md");
-        assert!(page.ends_with(&tables), "docs/responsibilities.md must end with:\n{tables}");
+        let page = include_str!("../../../../docs/security/responsibilities.md");
+        assert!(page.ends_with(&tables), "docs/security/responsibilities.md must end with:\n{tables}");
     }
 }

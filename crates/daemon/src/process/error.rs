@@ -104,7 +104,7 @@ pub enum Error {
     /// Archives in a backup count events that it does not hold.
     #[error(
         "the backup `{}` is incomplete: {gaps}. The cluster lacked them when it was backed up: see \
-         docs/archives.md#gaps. The rest is intact and can be restored; `--allow-archive-gaps` accepts that",
+         docs/guides/archives.md#gaps. The rest is intact and can be restored; `--allow-archive-gaps` accepts that",
         path.display()
     )]
     BackupGaps {
@@ -128,7 +128,7 @@ pub enum Error {
         why: String,
     },
     /// A quorum recovery was refused, has failed, or is unfinished.
-    #[error("{why} (see docs/recovery.md)")]
+    #[error("{why} (see docs/operate/recovery.md)")]
     Recovery {
         /// What happened, and what to do.
         why: String,

@@ -139,7 +139,11 @@ impl RotationWorker {
             }
             report.problem = report.problem.chars().take(PROBLEM_LIMIT_CHARS).collect();
             if !report.problem.is_empty() && report.problem != self.report.problem {
-                tracing::warn!(?step, why = report.problem, "the key rotation waits for this node (docs/rotation.md)");
+                tracing::warn!(
+                    ?step,
+                    why = report.problem,
+                    "the key rotation waits for this node (docs/operate/rotation.md)"
+                );
             }
         }
         self.report = report.clone();

@@ -1,7 +1,7 @@
 //! Metrics for this node's replica of each Raft group, labeled by `group`.
 //!
 //! In: the group status from `replication` at scrape time.
-//! Out: the gauges and counters described in docs/metrics.md.
+//! Out: the gauges and counters described in docs/operate/monitoring.md.
 //! Never: uses a label whose cardinality grows with callers, events or time.
 
 use std::sync::{Arc, Weak};

@@ -3,7 +3,7 @@
 //!
 //! These keys give full control of the cluster. They are sent only after the control group has accepted the caller's
 //! token. The caller verifies the connection against the CA hash in that token (see [design
-//! decisions](../../../docs/design-decisions.md)).
+//! decisions](../../../docs/internals/design-decisions.md)).
 
 use std::net::IpAddr;
 use std::path::PathBuf;

@@ -101,7 +101,7 @@ pub async fn open_at_start(settings: &Settings, spawn: Arc<dyn Spawn>, waiting: 
             Err(SealError::Provider(why)) if why == logged => {}
             Err(SealError::Provider(why)) => {
                 let text = format!("the node is sealed, and waits for {why}");
-                tracing::error!("{text}. It starts when the provider answers (docs/seal.md)");
+                tracing::error!("{text}. It starts when the provider answers (docs/security/seal.md)");
                 waiting(&text);
                 logged = why;
             }

@@ -1,4 +1,5 @@
-//! Records what was published: as a hash, and in full for buses that ask for it. `docs/audit-records.md` defines both.
+//! Records what was published: as a hash, and in full for buses that ask for it.
+//! `docs/security/audit-records.md` defines both.
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{PutEventsRequestEntry, PutPartnerEventsRequestEntry, SendMessageEntry};

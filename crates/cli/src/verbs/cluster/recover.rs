@@ -15,7 +15,7 @@ use crate::verbs::CliOutcome;
 use crate::verbs::cluster::offline::{Init, daemon_output};
 
 const NEXT_STEPS: [&str; 5] = [
-    "next (see docs/recovery.md):",
+    "next (see docs/operate/recovery.md):",
     "  1. start this node, and wait for its new root key with `bascule cluster rotation status --wait 600`",
     "  2. save `keys.root` again, unless you have a recovery key, and create a backup",
     "  3. repeat recent changes, above all revocations, and have producers send recent events again",

@@ -10,7 +10,8 @@ pub fn evaluate(gaps: &Observation<Option<String>>) -> CheckResult {
         Err(why) => CheckResult::skipped(CHECK, why),
         Ok(None) => CheckResult::ok(CHECK, "every event that an archive counts is stored"),
         Ok(Some(gaps)) => {
-            let advice = "`bascule cluster status` tells whether another node has them; see docs/archives.md#gaps";
+            let advice =
+                "`bascule cluster status` tells whether another node has them; see docs/guides/archives.md#gaps";
             CheckResult::fail(CHECK, gaps, advice)
         }
     }

@@ -12,11 +12,13 @@ pub fn evaluate(state: &SealState) -> CheckResult {
     const CHECK: Check = Check::Seal;
     match state {
         SealState::Unknown(why) => CheckResult::skipped(CHECK, why),
-        SealState::Unusable(why) => CheckResult::fail(CHECK, why, "correct this before the next start: docs/seal.md"),
+        SealState::Unusable(why) => {
+            CheckResult::fail(CHECK, why, "correct this before the next start: docs/security/seal.md")
+        }
         SealState::Plain(paths) => CheckResult::warn(
             CHECK,
             format!("these key files are not encrypted: {}", list(paths)),
-            "configure a seal, and restart the node: docs/seal.md",
+            "configure a seal, and restart the node: docs/security/seal.md",
         ),
         SealState::Sealed { by, on_same_disk } if on_same_disk.is_empty() => {
             CheckResult::ok(CHECK, format!("the key files are sealed by {by}, which opens them"))
@@ -24,7 +26,7 @@ pub fn evaluate(state: &SealState) -> CheckResult {
         SealState::Sealed { by, on_same_disk } => CheckResult::warn(
             CHECK,
             format!("the key files are sealed by {by}, but the same file system holds {}", list(on_same_disk)),
-            "supply these files in memory, as systemd credentials or Kubernetes Secrets: docs/seal.md",
+            "supply these files in memory, as systemd credentials or Kubernetes Secrets: docs/security/seal.md",
         ),
     }
 }
@@ -36,7 +38,7 @@ pub fn recovery_key(id: Option<&str>) -> CheckResult {
         None => CheckResult::warn(
             Check::RecoveryKey,
             "`keys.recovery_public_key` is not set",
-            "run `basculed recovery-key create FILE` on your own machine: docs/backup.md#the-recovery-key",
+            "run `basculed recovery-key create FILE` on your own machine: docs/operate/backup.md#the-recovery-key",
         ),
     }
 }

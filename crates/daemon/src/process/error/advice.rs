@@ -49,11 +49,13 @@ impl Error {
             }
             Self::TargetTrust(_) => "Check that `delivery.roots` is a PEM file of unexpired CA certificates",
             Self::Pki(_) | Self::Listener { .. } => CERTIFICATE_ADVICE,
-            Self::Seal { .. } => "See docs/seal.md",
+            Self::Seal { .. } => "See docs/security/seal.md",
             Self::SuppliedSecret { .. } | Self::ListenerCertificate { .. } => "Correct the file or its path",
-            Self::KeyProviders { .. } => "Correct the file; docs/key-providers.md describes it",
-            Self::NothingToLend { .. } => "Correct the variables, or remove the setting; see docs/aws-targets.md",
-            Self::BackupCredentials { .. } => "Set `backup.credentials_file`; see docs/backup.md",
+            Self::KeyProviders { .. } => "Correct the file; docs/security/key-providers.md describes it",
+            Self::NothingToLend { .. } => {
+                "Correct the variables, or remove the setting; see docs/guides/aws-targets.md"
+            }
+            Self::BackupCredentials { .. } => "Set `backup.credentials_file`; see docs/operate/backup.md",
             Self::SecretExposed { .. } => "Replace the secret if another user may have read it",
             Self::Egress(_) => "Correct the ranges",
             Self::File { source, .. } => file_advice(source),

@@ -82,7 +82,7 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
     }
     if !seal.is_plain() && outdated.iter().any(|file| file.header.is_none()) {
         tracing::warn!(
-            "the disk may keep traces of the plain keys; rotate them when all nodes are sealed (docs/seal.md)"
+            "the disk may keep traces of the plain keys; rotate them when all nodes are sealed (docs/security/seal.md)"
         );
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! What each reason means, and what to do about it. The table in docs/history.md is generated from this.
+//! What each reason means, and what to do about it. The table in docs/operate/history.md is generated from this.
 
 use bascule_api::v1::{Diagnosis, DiagnosisReason as Reason, EventOutcome};
 
