@@ -158,7 +158,8 @@ impl Endpoint {
     pub(crate) fn new(listener: &ListenerOptions, options: EndpointOptions) -> Self {
         let EndpointOptions { region, http, kubernetes, dev, index_key } = options;
         let requests = listener.meter.u64_counter("bascule.aws.requests");
-        let requests = requests.with_description("Requests to the AWS endpoint, by service and outcome.").build();
+        let meaning = "Requests to the AWS endpoint, by `service` (`none` if authentication failed) and `outcome`.";
+        let requests = requests.with_description(meaning).build();
         for service in AwsService::ALL {
             requests.add(0, &[KeyValue::new("service", service.name()), KeyValue::new("outcome", "OK")]);
         }

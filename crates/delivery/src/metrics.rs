@@ -25,7 +25,7 @@ impl DeliveryMetrics {
         let attempts = delivery_attempts_counter(meter);
         let durations = meter
             .f64_histogram("bascule.delivery.attempt.duration")
-            .with_description("Duration of a delivery attempt.")
+            .with_description("Duration of a delivery attempt, by the `kind` of target.")
             .with_unit("s")
             .build();
         let broken = meter
@@ -34,7 +34,7 @@ impl DeliveryMetrics {
             .build();
         let full = meter
             .u64_counter("bascule.delivery.dead_letters.expired")
-            .with_description("Dead letters dropped because their bus's dead-letter table was full.")
+            .with_description("Dead letters dropped because a bus's table was full. Stays 0 in a fully upgraded cluster.")
             .build();
         let dead_letters = meter
             .u64_counter("bascule.delivery.dead_letters")
@@ -42,7 +42,7 @@ impl DeliveryMetrics {
             .build();
         let unrecorded = meter
             .u64_counter("bascule.delivery.attempts.unrecorded")
-            .with_description("Attempts that the history lacks, because too many failed between two checkpoints.")
+            .with_description("Attempts that the history of events lacks, because thousands failed within a second.")
             .build();
         // A counter is exported only once it has a value, and an alert on its rate would miss the first increase.
         for counter in [&broken, &full, &dead_letters, &unrecorded] {

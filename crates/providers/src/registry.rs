@@ -89,10 +89,15 @@ impl Registry {
 
     /// Starts recording metrics.
     pub fn record_metrics(&self, meter: &Meter) {
-        let calls = meter.u64_counter("bascule.key_provider.calls").with_description("Calls to key providers.").build();
+        let calls = meter
+            .u64_counter("bascule.key_provider.calls")
+            .with_description(
+                "Calls to key providers, by `provider`, `operation` and `outcome`: `ok`, `refused` or `unavailable`.",
+            )
+            .build();
         let durations = meter
             .f64_histogram("bascule.key_provider.call.duration")
-            .with_description("Duration of a call to a key provider.")
+            .with_description("Duration of a call to a key provider, by `provider`.")
             .with_unit("s")
             .build();
         for provider in self.0.values() {

@@ -121,7 +121,7 @@ impl KeyTransfer {
             let pending = Arc::clone(&self.pending);
             let _gauge = meter
                 .u64_observable_gauge("bascule.key_files.pending")
-                .with_description("Key files that this node has yet to fetch or erase.")
+                .with_description("Key files left to fetch or erase. If it stays above 0, check `keys.folder`.")
                 .with_callback(move |gauge| gauge.observe(pending.load(Ordering::Relaxed), &[]))
                 .build();
             loop {

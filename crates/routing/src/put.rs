@@ -174,7 +174,7 @@ impl EventPublisher {
     ) -> Self {
         let entries = meter
             .u64_counter("bascule.put.entries")
-            .with_description("PutEvents entries, by outcome.")
+            .with_description("Entries of PutEvents calls, by `outcome`: `accepted` or `refused`.")
             .with_unit("{entry}")
             .build();
         for outcome in ["accepted", "refused"] {
@@ -378,7 +378,8 @@ impl EventPublisher {
 pub fn delivery_attempts_counter(meter: &Meter) -> Counter<u64> {
     meter
         .u64_counter("bascule.delivery.attempts")
-        .with_description("Delivery attempts by target kind and outcome.")
+        .with_description("Delivery attempts, by the `kind` of target and by `outcome`: `delivered`, `retryable`, `held`, \
+             `forbidden`, `permanent` or `cancelled`. Each event of a batch counts as one attempt.")
         .with_unit("{attempt}")
         .build()
 }

@@ -108,7 +108,8 @@ pub(crate) struct Validation {
 
 impl Validation {
     pub(crate) fn new(spawn: Arc<dyn Spawn>, memory_kib: u64, meter: &Meter) -> Self {
-        let meaning = "Schemas that were compiled for one event, because their account's share of the memory was full.";
+        let meaning = "Schemas that were compiled for only one event, because their account's share of \
+             `limits.compiled_schemas_mib` was full.";
         let not_kept = meter.u64_counter("bascule.schemas.not_kept").with_description(meaning).build();
         not_kept.add(0, &[]);
         let threads = Arc::new(Semaphore::new(VALIDATION_LIMIT_THREADS));

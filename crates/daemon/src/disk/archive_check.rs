@@ -117,13 +117,15 @@ pub async fn start(
         reported: ArchiveReport::default(),
         is_failing: false,
     };
-    let missing = meter.u64_gauge("bascule_archive_missing_events");
+    let missing = meter
+        .u64_gauge("bascule_archive_missing_events")
+        .with_description("Events that archives count, but that this node does not store. Above 0, there is a gap.");
     let check = ArchiveCheck {
         tables: Arc::downgrade(tables),
         groups: Arc::downgrade(groups),
         clock,
         replicas: shards.into_iter().map(replica).collect(),
-        missing: missing.with_description("Events that archives count, but that this node does not store.").build(),
+        missing: missing.build(),
     };
     let mut stepped = check.step_on_thread(&*spawn, ARCHIVE_CHECK_START_BYTES).await;
     let threads = Arc::clone(&spawn);

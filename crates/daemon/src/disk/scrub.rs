@@ -63,10 +63,10 @@ impl Findings {
     fn register_metrics(&self, meter: &Meter) {
         type PartGauge = (&'static str, &'static str, fn(&Finding) -> u64);
         const GAUGES: [PartGauge; 2] = [
-            ("bascule_scrub_damaged", "1 if the last check of this part found damage that remains.", |it| {
+            ("bascule_scrub_damaged", "1 if the scrub found damage that remains, by `part`.", |it| {
                 u64::from(it.damage.is_some())
             }),
-            ("bascule_scrub_completed_timestamp_seconds", "When this part was last checked; 0 before that.", |it| {
+            ("bascule_scrub_completed_timestamp_seconds", "When the scrub last checked a `part`; 0 if never.", |it| {
                 it.checked.map_or(0, |at| at.0 / 1_000)
             }),
         ];

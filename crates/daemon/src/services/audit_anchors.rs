@@ -32,11 +32,11 @@ const REPAIR_LIMIT_MS: u64 = 600_000;
 pub fn start(node: NodeId, interval: Duration, services: &BaseServices, meter: &Meter, runtimes: &Runtimes) {
     let mismatch = meter
         .u64_gauge("bascule_audit_anchor_mismatch")
-        .with_description("1 if this node's audit log has failed to match its anchor, until that is acknowledged.")
+        .with_description("1 if records of a `log` were lost or replaced since an anchor, until acknowledged.")
         .build();
     let anchored = meter
         .u64_gauge("bascule_audit_anchored_records")
-        .with_description("The size of this node's audit log when it was last anchored.")
+        .with_description("Records in this node's audit log at its latest anchor, by `log`.")
         .build();
     for log in Log::ALL {
         let task = AnchorTask {

@@ -1,7 +1,7 @@
 //! Metrics for this node's replica of each Raft group, labeled by `group`.
 //!
 //! In: the group status from `replication` at scrape time.
-//! Out: the gauges and counters described in docs/operate/monitoring.md.
+//! Out: the gauges and counters described in docs/reference/metrics.md.
 //! Never: uses a label whose cardinality grows with callers, events or time.
 
 use std::sync::{Arc, Weak};
@@ -17,45 +17,47 @@ use opentelemetry::metrics::{AsyncInstrument, Meter};
 type GroupMetricDef = (&'static str, &'static str, fn(&GroupMetrics) -> u64);
 
 const GAUGES: [GroupMetricDef; 7] = [
-    ("bascule_raft_term", "The group's term at this node.", |it| it.standing.term),
-    ("bascule_raft_leader_node", "Node id of the group's leader as seen by this node, or 0 if unknown.", |it| {
+    ("bascule_raft_term", "The Raft term at this node, by `group`: `control` or `shard-N`.", |it| it.standing.term),
+    ("bascule_raft_leader_node", "Id of the last known leader of the `group`, which may be down; 0 if none.", |it| {
         it.leader.map_or(0, |leader| leader.0)
     }),
-    ("bascule_raft_last_log_index", "Index of the last entry in this node's log.", |it| it.standing.last),
-    ("bascule_raft_committed_index", "Index of the last entry that this node knows to be committed.", |it| {
+    ("bascule_raft_last_log_index", "The last entry in this node's log, by `group`.", |it| it.standing.last),
+    ("bascule_raft_committed_index", "The last entry that this node knows to be committed, by `group`. A growing gap to the last log index means \
+         that the group has no majority.", |it| {
         it.standing.committed
     }),
-    ("bascule_raft_applied_index", "Index of the last entry applied on this node.", |it| it.standing.applied),
+    ("bascule_raft_applied_index", "The last entry applied on this node, by `group`. A growing gap to the committed index means a slow node.", |it| it.standing.applied),
     (
         "bascule_raft_snapshot_index",
-        "Index of the last entry whose state this node has flushed to disk since it started.",
+        "The last entry whose state this node has flushed since it started, by `group`. It should advance every 64 \
+         MiB of log.",
         |it| it.standing.snapshot,
     ),
-    ("bascule_raft_purged_index", "Index of the last entry purged from this node's log.", |it| it.standing.purged),
+    ("bascule_raft_purged_index", "The last entry purged from the log, by `group`.", |it| it.standing.purged),
 ];
 
 const COUNTERS: [GroupMetricDef; 9] = [
-    ("bascule_raft_stalls", "Stalled replicas that this node found as the group's leader.", |it| it.counts.stalls),
-    ("bascule_raft_elections", "Elections in which this node was a candidate.", |it| it.counts.elections),
-    ("bascule_raft_leaders_followed", "Leaders of the group that this node has seen, including itself.", |it| {
+    ("bascule_raft_stalls", "Stalled replicas that this node found as the leader, by `group`. Stalls that ended by themselves count too.", |it| it.counts.stalls),
+    ("bascule_raft_elections", "Elections that this node started, by `group`.", |it| it.counts.elections),
+    ("bascule_raft_leaders_followed", "Leaders that this node has seen, including itself, by `group`.", |it| {
         it.counts.leaders
     }),
-    ("bascule_raft_append_entries", "Entries appended to the group's log on this node.", |it| it.counts.append_entries),
-    ("bascule_raft_append_bytes", "Payload bytes appended to the group's log on this node.", |it| {
+    ("bascule_raft_append_entries", "Entries appended to the log, by `group`.", |it| it.counts.append_entries),
+    ("bascule_raft_append_bytes", "Payload bytes appended to the log on this node, by `group`.", |it| {
         it.counts.append_bytes
     }),
-    ("bascule_raft_snapshots_sent", "Snapshots of the group that this node began to send.", |it| {
+    ("bascule_raft_snapshots_sent", "Snapshots that this node began to send, by `group`.", |it| {
         it.counts.snapshots_sent
     }),
-    ("bascule_raft_snapshots_installed", "Snapshots of the group that this node installed.", |it| {
+    ("bascule_raft_snapshots_installed", "Snapshots that this node installed, by `group`. Only new or long-absent nodes should need them.", |it| {
         it.counts.snapshots_installed
     }),
-    ("bascule_raft_snapshot_received_bytes", "Bytes of the group's snapshots that this node received.", |it| {
+    ("bascule_raft_snapshot_received_bytes", "Bytes of snapshots that this node received, by `group`.", |it| {
         it.counts.snapshot_received_bytes
     }),
     (
         "bascule_raft_differing_rows",
-        "Log ranges for which another replica stored different rows than this node.",
+        "Log ranges for which another replica stored different rows than this node, by `group`.",
         |it| it.counts.differences,
     ),
 ];
@@ -64,8 +66,9 @@ const COUNTERS: [GroupMetricDef; 9] = [
 type ReplicaMetricDef = (&'static str, &'static str, fn(&Replica) -> bool);
 
 const REPLICA_GAUGES: [ReplicaMetricDef; 2] = [
-    ("bascule_raft_replica_caught_up", "1 if the replica responds and stores new entries in time.", |it| it.caught_up),
-    ("bascule_raft_replica_stalled", "1 if the replica responds but stores no new entries.", |it| it.stalled),
+    ("bascule_raft_replica_caught_up", "1 if a replica responds and stores new entries in time, by `group` and `node`. Every node reports all groups \
+         that have a leader.", |it| it.caught_up),
+    ("bascule_raft_replica_stalled", "1 if a replica responds but stores no new entries, by `group` and `node`.", |it| it.stalled),
 ];
 
 /// Registers the Raft metrics, which report until the groups are dropped.
@@ -103,7 +106,7 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .u64_observable_gauge("bascule_raft_role")
-        .with_description("Always 1; the `role` label gives this node's role in the group.")
+        .with_description("Always 1. The label `role` gives this node's role in the `group`.")
         .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
             for it in groups.metrics() {
@@ -115,7 +118,7 @@ fn watch_roles(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .u64_observable_gauge("bascule_raft_groups_led")
-        .with_description("Groups that this node leads, the control group included.")
+        .with_description("Groups that this node leads, including the control group. Nodes should have similar values.")
         .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
             observer.observe(groups.led_groups().len() as u64 + u64::from(groups.control_term().is_some()), &[]);
@@ -128,7 +131,7 @@ fn watch_followers(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .u64_observable_gauge("bascule_raft_follower_lag_entries")
-        .with_description("Log entries that each follower has not acknowledged yet, for groups that this node leads.")
+        .with_description("Log entries that a follower lacks, by `group` and `node`. Only the leader reports them.")
         .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
             for it in groups.metrics() {
@@ -162,7 +165,7 @@ fn watch_progress(meter: &Meter, groups: &Weak<Groups>) {
     let weak = Weak::clone(groups);
     meter
         .i64_observable_gauge("bascule_raft_quorum_margin")
-        .with_description("How many more voters the group can lose. Negative if it has no majority or no leader.")
+        .with_description("How many more voters the `group` can lose. Negative if it has no majority or no leader.")
         .with_callback(move |observer| {
             let Some(groups) = weak.upgrade() else { return };
             for (group, status) in groups.group_statuses() {
@@ -175,7 +178,7 @@ fn watch_progress(meter: &Meter, groups: &Weak<Groups>) {
 fn watch_proposals(meter: &Meter, groups: Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_pending_bytes")
-        .with_description("Bytes of commands waiting to be appended to the log, for shard groups that this node leads.")
+        .with_description("Commands that wait for the log of a led shard `group`. A high value means a slow disk.")
         .with_callback(move |observer| {
             let Some(groups) = groups.upgrade() else { return };
             for led in groups.led_groups() {

@@ -99,7 +99,7 @@ pub fn watch_process(meter: &Meter, clock: Arc<dyn Clock>) {
         .build();
     meter
         .u64_observable_gauge("bascule_build_info")
-        .with_description("Always 1; the labels identify the build.")
+        .with_description("Always 1. The labels `version` and `planted` (`yes` in a test build) identify the build.")
         .with_callback(|observer| {
             let planted = if cfg!(feature = "planted") { "yes" } else { "no" };
             observer
@@ -119,7 +119,7 @@ pub fn watch_certificates(
     let (weak, kept) = (Arc::downgrade(tls), Arc::downgrade(renewal));
     meter
         .i64_observable_gauge("bascule_cert_expiry_timestamp_seconds")
-        .with_description("Expiry time of each certificate or revocation list in use, in seconds since the Unix epoch.")
+        .with_description("When each certificate or revocation list in use expires, in Unix time, by `purpose`.")
         .with_callback(move |observer| {
             let Some(tls) = weak.upgrade() else { return };
             observer.observe(tls.leaf().not_after_unix_s, &[KeyValue::new("purpose", "server")]);
@@ -137,8 +137,8 @@ pub fn watch_certificates(
     meter
         .u64_observable_gauge("bascule_certs_ending")
         .with_description(
-            "Certificates that have expired or expire soon and need manual renewal, by owner: authority, node \
-             or caller.",
+            "Certificates that have expired or expire soon and need manual renewal, by `owner`: `authority`, `node` \
+             or `caller`.",
         )
         .with_callback(move |observer| {
             let Some(renewal) = kept.upgrade() else { return };

@@ -59,7 +59,7 @@ pub fn watch(listener: &'static str, certificate: Arc<ServerCertificate>, meter:
     let observed = Arc::clone(&certificate);
     meter
         .i64_observable_gauge("bascule_listener_cert_expiry_timestamp_seconds")
-        .with_description("Expiry time of a listener's own certificate, in seconds since the Unix epoch.")
+        .with_description("When a listener's own certificate expires, in Unix time, by `listener`.")
         .with_callback(move |gauge| gauge.observe(observed.until_unix_s(), &[KeyValue::new("listener", listener)]))
         .build();
     let refresh = move || certificate.refresh().map_err(|source| Error::ListenerCertificate { listener, source });

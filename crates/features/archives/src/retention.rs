@@ -31,14 +31,14 @@ pub(crate) struct ArchiveRetention {
 
 impl ArchiveRetention {
     pub(crate) fn new(queries: Arc<dyn LeaderQueries>, meter: &Meter) -> Self {
-        let gauge = |name: &'static str, what: &str| {
-            let description = format!("{what} in all archives, in the groups that this node leads.");
+        let gauge = |name: &'static str, description: &'static str| {
             let gauge = meter.u64_gauge(name).with_description(description).build();
             gauge.record(0, &[]);
             gauge
         };
-        let events = gauge("bascule_archive_events", "Events");
-        Self { queries, events, bytes: gauge("bascule_archive_bytes", "Size of the events") }
+        let events = gauge("bascule_archive_events", "Events in all archives, in the groups that this node leads.");
+        let bytes = gauge("bascule_archive_bytes", "JSON size of archived events, in the groups that this node leads.");
+        Self { queries, events, bytes }
     }
 
     /// Runs until `stop` is set. A deletion can be interrupted at any point, and the next leader continues it.

@@ -51,6 +51,7 @@ pub(crate) fn register(meter: &Meter, views: &Arc<ViewStore>, gate: &Arc<QuotaGa
         });
         gauge.build();
     };
-    gauge("bascule_quota_used", "What an account or archive uses in the whole cluster.", |it| Some(it.1));
-    gauge("bascule_quota_limit", "What it may use.", |it| (it.2 > 0).then_some(it.2));
+    gauge("bascule_quota_used", "Use of a quota in the whole cluster, by `account`, `quota` and `archive`. The quotas are `StoredBytes`, \
+         `EventsPerSecond`, `DiskShare` and `MaxBytes`.", |it| Some(it.1));
+    gauge("bascule_quota_limit", "The limit of a quota, by `account`, `quota` and `archive`. Absent if there is no limit.", |it| (it.2 > 0).then_some(it.2));
 }

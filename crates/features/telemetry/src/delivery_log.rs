@@ -50,7 +50,7 @@ impl DeliveryLog {
     pub fn new(clock: Arc<dyn Clock>, meter: &Meter) -> Self {
         let dropped = meter
             .u64_counter("bascule.delivery_log.dropped")
-            .with_description("Steps that a delivery log lacks, because its queue was full or a write failed.")
+            .with_description("Steps that a delivery log lacks, by `reason`: `queue_full` or `write_failed`.")
             .build();
         for reason in ["queue_full", "write_failed"] {
             dropped.add(0, &[KeyValue::new("reason", reason)]);

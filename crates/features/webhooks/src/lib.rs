@@ -50,7 +50,9 @@ impl Receiver {
     #[must_use]
     pub fn new(listener: &ListenerOptions, index_key: Arc<IndexKey>) -> Self {
         let requests = listener.meter.u64_counter("bascule.webhook.requests");
-        let requests = requests.with_description("Requests to webhook sources, by outcome.").build();
+        let meaning = "Requests to webhook sources, by `outcome`: `accepted`, `repeat`, `challenge`, `unknown`, \
+                       `unverified`, `invalid`, `throttled`, `paused` or `failed`.";
+        let requests = requests.with_description(meaning).build();
         requests.add(0, &[KeyValue::new("outcome", "accepted")]);
         let api = WebhookApi::new(&listener.stack, &listener.services, index_key);
         Self { api, clock: Arc::clone(&listener.services.clock), requests }

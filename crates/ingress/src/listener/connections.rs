@@ -97,11 +97,11 @@ impl ConnectionTracker {
     pub(super) fn new(bounds: ConnectionLimits, shared: usize, clock: Arc<dyn Clock>, meter: &Meter) -> Arc<Self> {
         let refused = meter
             .u64_counter("bascule.connections.refused")
-            .with_description("Connections refused up to the TLS handshake or for an account's share, by reason.")
+            .with_description("Refused connections, by `reason`: `address`, `handshake`, `proxy_header` or `share`.")
             .build();
         let ended = meter
             .u64_counter("bascule.connections.ended")
-            .with_description("Established connections that this node closed, by reason.")
+            .with_description("Closed connections, by `reason`: `flood`, `retired`, `share`, `slow` or `unknown`.")
             .build();
         for reason in ["address", "handshake", "proxy_header", "share"] {
             refused.add(0, &[KeyValue::new("reason", reason)]);

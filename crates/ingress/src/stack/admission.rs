@@ -85,7 +85,7 @@ impl Admission {
     pub(super) fn new(calls_limit: usize, clock: Arc<dyn Clock>, meter: &Meter) -> Self {
         let refusals = meter
             .u64_counter("bascule.overload.refusals")
-            .with_description("Puts that were refused because the node could not keep up, by cause.")
+            .with_description("Puts refused by an overloaded node, by `cause`: `puts`, `storage` or `delivery`.")
             .build();
         for lag in [None, Some(Lag::Storage), Some(Lag::Delivery)] {
             refusals.add(0, &[KeyValue::new("cause", cause(lag).0)]);

@@ -129,15 +129,15 @@ impl Stack {
         clock: Arc<dyn Clock>,
         meter: &Meter,
     ) -> Self {
-        let calls = meter.u64_counter("bascule.calls").with_description("Calls by operation and outcome.").build();
+        let calls = meter.u64_counter("bascule.calls").with_description("Calls, by `operation` and `outcome`.").build();
         let durations = meter
             .f64_histogram("bascule.call.duration")
-            .with_description("Time from accepting a call to sending its response.")
+            .with_description("Time from accepting a call to sending its response, by `operation`.")
             .with_unit("s")
             .build();
         let streams = meter
             .i64_up_down_counter("bascule.streams")
-            .with_description("Streams that are open, by operation.")
+            .with_description("Open streams, by `operation`.")
             .with_unit("{stream}")
             .build();
         // A metric is exported only once it has a value.

@@ -54,16 +54,18 @@ impl AuditCopies {
     /// Starts the task. The view must have been confirmed since the node started.
     pub fn start(self: &Arc<Self>, meter: &Meter) {
         let gauge = |name: &'static str, about: &'static str| meter.u64_gauge(name).with_description(about).build();
-        let repaired = meter.u64_counter("bascule_audit_repaired_segments");
+        let repaired = meter
+            .u64_counter("bascule_audit_repaired_segments")
+            .with_description("Damaged audit segments that the running node has fetched again from another node.");
         let copier = Copier {
             copies: Arc::clone(self),
             surplus: BTreeMap::new(),
             failing: BTreeSet::new(),
             expired_at: None,
             awaited: BTreeMap::new(),
-            lag: gauge("bascule_audit_copy_lag_seconds", "How long audit records have been on this node alone."),
-            damaged: gauge("bascule_audit_damaged_segments", "Audit segments on this node that wait for a repair."),
-            repaired: repaired.with_description("Audit segments that were fetched again from another node.").build(),
+            lag: gauge("bascule_audit_copy_lag_seconds", "How long audit records have waited for a second copy."),
+            damaged: gauge("bascule_audit_damaged_segments", "Damaged audit segments that wait for a repair."),
+            repaired: repaired.build(),
         };
         copier.repaired.add(0, &[]);
         self.spawn.spawn(TaskKind::Maintenance, Box::pin(copier.run()));

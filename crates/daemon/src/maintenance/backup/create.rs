@@ -71,7 +71,9 @@ impl BackupService {
         meter: &Meter,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
-        let last_success = meter.u64_gauge("bascule_backup_last_success_timestamp_seconds");
+        let last_success = meter
+            .u64_gauge("bascule_backup_last_success_timestamp_seconds")
+            .with_description("When this node began its last complete backup. Absent if it made none since its start.");
         Self {
             identity: bootstrap.identity.clone(),
             root: Arc::clone(&bootstrap.keys.root),
@@ -86,7 +88,7 @@ impl BackupService {
             env: env.clone(),
             spawn,
             slot: Arc::new(Semaphore::new(1)),
-            last_success: last_success.with_description("When this node began its last complete backup.").build(),
+            last_success: last_success.build(),
         }
     }
 

@@ -39,7 +39,9 @@ pub(super) struct WorkerPool {
 
 impl WorkerPool {
     pub(super) fn new(meter: &Meter) -> Self {
-        let events = meter.u64_counter("bascule.replay.events").with_description("Events of replays, by outcome.");
+        let events = meter
+            .u64_counter("bascule.replay.events")
+            .with_description("Events of replays, by `outcome`: `replayed` or `skipped`.");
         let pool = Self { steps: FairSlots::new(CONCURRENT_LIMIT_STEPS), events: events.with_unit("{event}").build() };
         pool.count(0, 0);
         pool

@@ -23,6 +23,7 @@ use super::store::Store;
 use super::{Metrics, queues};
 
 const SERIES: &str = "bascule_metric_series";
+const SERIES_HELP: &str = "Series that this node keeps, by `level`: `account`, `bus`, `rule` or `queue`.";
 /// The label for all buses of an account that have no series. No bus can have this name.
 const OTHER_BUSES: &str = "(other)";
 
@@ -32,7 +33,7 @@ const OTHER_BUSES: &str = "(other)";
 /// Fails if the registry already has them.
 pub fn register(metrics: &Arc<Metrics>, registry: &Registry) -> prometheus::Result<()> {
     // A registry tells collectors apart by their descriptors.
-    let identity = Desc::new(SERIES.to_owned(), "Series in use.".to_owned(), Vec::new(), HashMap::new())?;
+    let identity = Desc::new(SERIES.to_owned(), SERIES_HELP.to_owned(), Vec::new(), HashMap::new())?;
     registry.register(Box::new(Export { metrics: Arc::downgrade(metrics), identity }))
 }
 
@@ -114,11 +115,16 @@ impl Scrape {
         let of = |level: Level| vec![label("level", level.word())];
         let used = Level::ALL.map(|level| gauge(of(level), self.places.used(level) as u64));
         let missed = Level::ALL.map(|level| counter(of(level), self.missed[level as usize]));
-        let (dropped, size) = ("bascule_metric_updates_dropped_total", vec![gauge(Vec::new(), self.size_bytes as u64)]);
+        let size = vec![gauge(Vec::new(), self.size_bytes as u64)];
         vec![
-            family(SERIES, "Accounts, buses, rules and queues that have a series", MetricType::GAUGE, used.into()),
-            family(dropped, "Updates for which no series was free", MetricType::COUNTER, missed.into()),
-            family("bascule_metric_periods_bytes", "Memory for the values of past periods", MetricType::GAUGE, size),
+            family(SERIES, SERIES_HELP, MetricType::GAUGE, used.into()),
+            family(
+                "bascule_metric_updates_dropped_total",
+                "Updates of a metric for which this node had no free series, by `level`.",
+                MetricType::COUNTER,
+                missed.into(),
+            ),
+            family("bascule_metric_periods_bytes", "Memory for the values of past periods.", MetricType::GAUGE, size),
         ]
     }
 

@@ -127,21 +127,21 @@ macro_rules! metrics {
 }
 
 metrics! {
-    EventsPublished Count Bus "Events that were accepted, except Bascule's own"
+    EventsPublished Count Bus "Accepted events, also forwarded ones, but not those that Bascule itself creates"
         ["bascule_bus_events_published_total"];
-    UnmatchedEvents Count Bus "Published events that matched no rule"
+    UnmatchedEvents Count Bus "Published events that matched no enabled rule with a target, even if archived"
         ["bascule_bus_unmatched_events_total"];
-    RefusedEvents Count Bus "Events that reached the bus and were refused"
+    RefusedEvents Count Bus "Authorized entries that failed, and forwarded events that a validator rejected"
         ["bascule_bus_refused_events_total"];
     MatchedEvents Count Rule "Events that matched the rule, or any rule of the bus"
         ["bascule_bus_matched_events_total", "bascule_rule_matched_events_total"];
     TriggeredRules Count Rule "Matches of an event with a rule"
         ["bascule_bus_triggered_rules_total"];
-    InvocationsCreated Count Rule "Deliveries that new events need, one per target"
+    InvocationsCreated Count Rule "Deliveries created for matches, one per target"
         ["bascule_bus_invocations_created_total", "bascule_rule_invocations_created_total"];
     Invocations Count Rule "Deliveries that succeeded or failed permanently"
         ["bascule_bus_invocations_total", "bascule_rule_invocations_total"];
-    FailedInvocations Count Rule "Deliveries that failed permanently"
+    FailedInvocations Count Rule "Deliveries that failed permanently, including those stopped as a loop"
         ["bascule_bus_failed_invocations_total", "bascule_rule_failed_invocations_total"];
     InvocationAttempts Count Rule "Attempts to deliver, including retries"
         ["bascule_bus_invocation_attempts_total", "bascule_rule_invocation_attempts_total"];
@@ -149,7 +149,7 @@ metrics! {
         ["bascule_bus_successful_invocation_attempts_total", "bascule_rule_successful_invocation_attempts_total"];
     RetryInvocationAttempts Count Rule "Attempts after a delivery's first"
         ["bascule_bus_retry_invocation_attempts_total", "bascule_rule_retry_invocation_attempts_total"];
-    ThrottledRules Count Rule "Times that deliveries waited for a rate limit"
+    ThrottledRules Count Rule "Waits for a target's rate limit, at most one a second per shard group"
         ["bascule_bus_throttled_rules_total", "bascule_rule_throttled_rules_total"];
     InvocationsSentToDlq Count Rule "Failed deliveries that went to a dead-letter queue"
         ["bascule_bus_invocations_sent_to_dlq_total", "bascule_rule_invocations_sent_to_dlq_total"];
@@ -165,21 +165,21 @@ metrics! {
         ["bascule_bus_pending_events", "bascule_rule_pending_events"];
     ApproximateBacklogAge BacklogAge Rule "Age of the oldest event that waits for a target"
         ["bascule_bus_backlog_age_seconds", "bascule_rule_backlog_age_seconds"];
-    PutEventsApproximateCallCount Count Account "PutEvents calls of the account's callers"
+    PutEventsApproximateCallCount Count Account "PutEvents calls by the account, except dry runs"
         ["bascule_account_put_calls_total"];
-    PutEventsApproximateSuccessCount Count Account "Calls that got a result for each entry"
+    PutEventsApproximateSuccessCount Count Account "PutEvents calls that got a result for each entry"
         ["bascule_account_put_successful_calls_total"];
-    PutEventsApproximateFailedCount Count Account "Calls that failed as a whole"
+    PutEventsApproximateFailedCount Count Account "PutEvents calls that failed as a whole"
         ["bascule_account_put_failed_calls_total"];
-    PutEventsApproximateThrottledCount Count Account "Calls that met a rate limit"
+    PutEventsApproximateThrottledCount Count Account "PutEvents calls that met a rate limit, even in part"
         ["bascule_account_put_throttled_calls_total"];
-    PutEventsEntriesCount Count Account "Entries in those calls"
+    PutEventsEntriesCount Count Account "Entries in all PutEvents calls of the account"
         ["bascule_account_put_entries_total"];
-    PutEventsFailedEntriesCount Count Account "Entries that were not accepted"
+    PutEventsFailedEntriesCount Count Account "Entries that were denied, refused, or part of a failed call"
         ["bascule_account_put_failed_entries_total"];
-    PutEventsLatency Milliseconds Account "Duration of a call"
+    PutEventsLatency Milliseconds Account "Duration of a PutEvents call"
         ["bascule_account_put_latency_seconds"];
-    PutEventsRequestSize Bytes Account "Size of a request"
+    PutEventsRequestSize Bytes Account "Size of a PutEvents request, as protobuf"
         ["bascule_account_put_request_bytes"];
     InvalidEvents Count Bus "Events that a validator found invalid, in any mode"
         ["bascule_bus_invalid_events_total"];
@@ -191,7 +191,7 @@ metrics! {
         ["bascule_queue_in_flight_messages"];
     ApproximateNumberOfMessagesDelayed Backlog Queue "Messages whose delay has not ended"
         ["bascule_queue_delayed_messages"];
-    ApproximateAgeOfOldestMessage BacklogAge Queue "Age of the oldest message that is not deleted"
+    ApproximateAgeOfOldestMessage BacklogAge Queue "Time since the oldest undeleted message was first sent"
         ["bascule_queue_backlog_age_seconds"];
 }
 

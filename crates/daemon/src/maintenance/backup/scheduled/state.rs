@@ -72,7 +72,7 @@ impl ScheduleState {
                 .with_callback(move |to| state.describe().into_iter().for_each(|it| to.observe(read(it), &[])))
                 .build();
         };
-        let verified = "When the last verified scheduled backup began, or 0.";
+        let verified = "When the cluster's last verified scheduled backup began, or 0. Needs `backup.location`.";
         gauge("bascule_backup_last_verified_timestamp_seconds", verified, |it| {
             it.last_verified_time.map_or(0, |time| time.seconds.unsigned_abs())
         });
