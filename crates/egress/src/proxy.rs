@@ -1,4 +1,16 @@
 //! An HTTP proxy: which connections use it, and how a tunnel through it is opened.
+//!
+//! The first rule that fits a host applies:
+//!
+//! - A host in a domain of `proxy.bypass` is called directly.
+//! - For a host in a domain of `proxy.names`, the proxy gets the name, even if the address is private.
+//! - A host with an address in `proxy.bypass` is called directly. So is a link-local address, and loopback unless the
+//!   proxy is on loopback too.
+//! - For any other host, the proxy gets an address that the node has looked up and checked.
+//!
+//! A destination without TLS always needs a checked address. The metadata services of EC2 and ECS are never called
+//! through the proxy. `HTTPS_PROXY` is not read, because a variable that is set for the whole machine must not redirect
+//! deliveries.
 
 use std::net::IpAddr;
 

@@ -27,6 +27,15 @@ const SECOND: usize = 1;
 
 /// Two regions in order of preference. Cheap to clone; clones share the connections and what is known about the first
 /// region. For all calls other than puts, use the [`Endpoints`] of the region that you mean.
+///
+/// An entry goes to the second region if the first cannot be connected to, or answers `NO_LEADER`, `STALE_VIEW`,
+/// `DRAINING`, `OVERLOADED`, `STORAGE_FULL` or `AUDIT_UNAVAILABLE`. Any other refusal, or a certificate of the wrong
+/// CA, fails the entry. The client does not see ordering keys and tokens that a bus takes from a path, so entries with
+/// only those do fail over.
+///
+/// After a failover, puts go to the second region first. One put tries the first region again at growing intervals, and
+/// all puts return once it is answered. If a region drops packets, the first failover takes about four seconds per
+/// node, after ten seconds for a call in flight. `with_deadlines` and `with_schedule` of the endpoints shorten that.
 #[derive(Debug, Clone)]
 pub struct Failover {
     regions: Arc<[Region; 2]>,

@@ -26,6 +26,9 @@ const INCOMPLETE: &str = "warning: the backup was created without a majority, so
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Write an encrypted backup of the running cluster to a file or a pipe
+    ///
+    /// If a group has had no leader for five seconds, this makes an emergency backup. When you write to stdout, check
+    /// the exit code, because a failure leaves the reader with part of a backup.
     Create {
         /// The file to create, or `-` for stdout; the report then goes to stderr
         file: PathBuf,
@@ -34,8 +37,20 @@ pub enum Verb {
         require_majority: bool,
     },
     /// Check a backup by restoring it into a temporary node that delivers nothing. Runs `basculed` on this machine
+    ///
+    /// Exits with 1 if the key is wrong, or if any part of the backup was changed, cut off or reordered. If the command
+    /// is killed, delete the `bascule-verify-*` folder that it leaves in the scratch folder. If a location has several
+    /// series of scheduled backups, name one backup.
     Verify(offline::Verify),
     /// Create the first node of a new cluster from a backup. Runs `basculed` on this machine
+    ///
+    /// The new cluster keeps the root key and data keys. Certificates from your own CA keep working. A customer-managed
+    /// key that was destroyed after the backup is listed in its old state, but every use of it fails. Do not share
+    /// `keys.folder` with a node of the original. If you host the public keys of role tokens, export them again.
+    ///
+    /// A recurring schedule that became due since the backup runs once. New events go behind the restored events of
+    /// their ordering key, with higher sequence numbers than the original used. Numbers can repeat only if you restored
+    /// this backup before, or recovered or restored the original since the backup.
     Restore(offline::Restore),
     /// List the backups in a folder or a bucket, oldest first, without verifying them
     List {

@@ -58,12 +58,19 @@ pub enum Verb {
     Token(token::Verb),
     /// Prepare a node for shutdown: transfer leadership to other nodes and wait until stopping is safe. The node keeps
     /// its replicas
+    ///
+    /// If the command exits with 1, the node stays drained and must keep running.
     Drain(drain::Drain),
     /// Let a drained node lead again
     Resume(NodeArgs),
     /// Restart nodes one at a time, draining each and waiting for it to recover
+    ///
+    /// Without `--command` or `--by-hand`, this only prints the order. A restart does not begin while a node that the
+    /// majority needs stays drained. Resume that node, or list it first in `--nodes`.
     Restart(restart::Restart),
     /// Move a node's replicas away and remove it permanently; without `--yes`, only show the plan
+    ///
+    /// In JSON, `Removed` says whether the node is gone. `State` is the state at the start.
     Remove(remove::Remove),
     /// Finish or postpone an upgrade. Finishing requires the new build on every node
     #[command(subcommand)]
@@ -72,6 +79,9 @@ pub enum Verb {
     Replace(replace::Replace),
     /// Continue with this node alone after a majority is permanently lost (runs `basculed recover`); without `--yes`,
     /// only show what may be missing
+    ///
+    /// The command needs `authority.key` in `tls.folder`, because it replaces the cluster CA. If it is interrupted, the
+    /// node refuses to start until you run it again with `--yes`.
     Recover(recover::Recover),
     /// Replace the root key, the cluster CA or the node certificates while the cluster runs
     #[command(subcommand)]

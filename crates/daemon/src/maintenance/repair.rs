@@ -1,5 +1,14 @@
 //! Repairs a node of a cluster whose Raft log or tables are damaged: sets them aside, so that it fetches them again.
 //!
+//! The process keeps running. If only the scrub has met the damage, the node keeps serving until the others are an
+//! undamaged majority in every group, and none lacks archived events that it has. Nodes that report damage never count
+//! towards that majority. The old files stay while an archive has a gap, because they may have its events. After
+//! `REPAIR_LIMIT_ATTEMPTS` unfinished repairs in a row, the node exits with 78.
+//!
+//! Other damage needs no repair. `identity` and `keys` are restored from their `.copy` files. `peers` and one of the
+//! two copies in `synced` are written again. Damage in purged log data is ignored. The scrub reads neither `history`
+//! nor `metrics`, and reads through the kernel's cache, so it sees damage in a cached file only later.
+//!
 //! In: the error that ended a run of the node, and its peers' view of the groups.
 //! Out: empty databases with term floors, the old files beside them, and a record of the repair.
 //! Never: a change before every group has committed without this node, or more than one copy of old files.

@@ -1,5 +1,9 @@
 //! Opens the seal of a node's key files, and gives them the seal that the settings ask for.
 //!
+//! Each node creates its own key at the provider, labelled `bascule-seal-ID`, with the permissions that
+//! customer-managed keys need. Each change of the seal gives the files a new key. After a crash while sealing, the next
+//! start continues.
+//!
 //! In: the settings, the headers of the key files, a provider or a supplied secret.
 //! Out: the `Seal` in the settings, through which all key files are read and written.
 //! Never: makes a sealed node's file plain unless `seal.remove` is set, or contacts a provider after the start.
