@@ -3,6 +3,9 @@
 //!
 //! All cases use the same path, and count the events in a queue of the receiver. `--events N` sets the size of one
 //! measurement, and `--groups N` the number of shard groups.
+//!
+//! As root, the benchmark creates a network namespace in which `packet_relay.py` delays and drops packets. Without
+//! root, a TCP proxy adds the delay, and loss is not measured. `BASCULED` names another daemon.
 
 use std::env;
 use std::io::{self, Write};

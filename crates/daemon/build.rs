@@ -1,4 +1,6 @@
 //! The build script of both programs. Linker options in `.cargo/config.toml` would apply to every profile and test.
+//!
+//! Panics unwind, although the tables for that take a sixth of the size: a defect in one call must not stop a node.
 
 use std::process::Command;
 

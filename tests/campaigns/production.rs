@@ -6,6 +6,26 @@
 //! In: a duration and a seed; NATS and the drivers of the client packages.
 //! Out: for each event, when it arrived; for each fault, when it was named and when it cleared.
 //! Never: an arrival that only the daemon reports, or a limit on speed in the short form.
+//!
+//! Three nodes of a release build serve three accounts, with smaller capacities than by default. The load is small,
+//! because nodes and clients share one machine. The report lists the clients that did not run for lack of a toolchain.
+//! `BASCULE_DRIVERS` names a folder with `LANG/driver` already built. `--turns none` runs only the faults, and
+//! `--turns disk,quotas` runs only those turns of `greed`.
+//!
+//! The campaign passes if all of this holds:
+//!
+//! - While `greed` runs, the other accounts are not refused and keep the audit records of their puts. The p99 from
+//!   their puts to arrival at most doubles.
+//! - Every acknowledged event arrives, and each event on a bus is in its archive exactly once.
+//! - An ordered webhook and a FIFO queue get each key in order, and a repeated put gets the same ids.
+//! - An event that no fault touches arrives within 2 s of its put or due time. It has 10 s during a node's fault, and
+//!   12 s while a node is paused. A message that a failed node had received gets its visibility timeout in addition.
+//! - While all nodes are well, no put fails and no worker gets a message twice. During a node's fault, most puts of
+//!   each workload succeed.
+//! - Each fault is named within 30 s, is still named at its end, and clears within 60 s of its repair.
+//!
+//! `./x test` runs the form `--short`, with development builds, a fake broker, only the Rust client and the CLI, and no
+//! fourth account. After a failure, the nodes' logs are in `production-logs` beside the report.
 
 pub mod cluster;
 mod faults;

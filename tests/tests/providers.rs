@@ -3,6 +3,8 @@
 //! In: the programs named in `peers`; a test is skipped if its program is missing.
 //! Out: test results, and the figures of the outage test.
 //! Never: contacts anything but its own processes on loopback.
+//!
+//! Single errors, redirects, lag and the sources of role credentials are tested only against the fakes.
 
 mod cluster;
 mod contract;

@@ -1,4 +1,18 @@
 //! Runs the Python tests in `tests/sequences`, in which random calls must not get around a Deny.
+//!
+//! An owner has a bus whose events, secrets and searches contain marked texts, called canaries. While its events flow,
+//! a caller makes over a thousand random gRPC calls, at least one of every operation. The caller is a user of the same
+//! account to whom that bus is denied, or a guest account with rights on another bus. The test fails if a canary
+//! reaches the caller, or if a text of the caller reaches the bus or its targets. It also fails if an operation never
+//! succeeded and is not in `EXCUSED` in `sequence.py`.
+//!
+//! `BASCULE_SEED=20 BASCULE_SEQUENCES=5` runs the seeds 20 to 24. A seed fixes the choices, but not the timing of
+//! deliveries. With an even seed, the bus has no key and records full events in the audit log. With `--long` and
+//! `BASCULE_RELEASED`, the generator must find four known faults of release 0.3.0.
+//!
+//! Requests are built from `proto/`, so a new operation joins by itself. A text field with a new name needs a row in
+//! `fields.py`. The test uses one node. It does not cover the AWS endpoint, the console, brokers, a second region or
+//! signed partner events.
 
 use std::env;
 use std::path::Path;

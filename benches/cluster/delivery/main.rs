@@ -3,6 +3,8 @@
 //!
 //! An event counts when it arrives, never when a server reports it as delivered. Rounds are interleaved. Results are
 //! medians and ranges across rounds, with ratios taken within each round. See `./x bench delivery --help` for options.
+//!
+//! To attach a profiler, wait for the line `measuring NAME SIDE` on standard error.
 
 mod arguments;
 mod arrivals;

@@ -3,6 +3,10 @@
 //! In: a service destination with a topic and a key template, and messages.
 //! Out: one record per message, in the partition that Java's producer would choose for its key.
 //! Never: creating a topic, or weaker security for an address that a broker names than for the destination's own.
+//!
+//! Kafka's client libraries connect to whatever address a broker names. `kafka-protocol` encodes the requests, but
+//! would allocate any length that a reply claims, so this module decodes the replies. The producer is not idempotent:
+//! that would cover only repeats by one producer, and a retry can come from another node.
 
 mod connection;
 mod errors;

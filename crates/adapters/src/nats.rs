@@ -3,6 +3,9 @@
 //! In: the addresses, a login, a template for the subject, and messages.
 //! Out: for each message, whether a stream has stored it.
 //! Never: dialling an address that the server names, or publishing an event to a subject of NATS itself.
+//!
+//! `async-nats` does not fit: it opens its own sockets, and buffers a reply of any size. This client only publishes. An
+//! idle connection answers no pings, so it is not kept for long.
 
 mod codec;
 mod login;

@@ -3,6 +3,9 @@
 //! In: the addresses, a login, an exchange, a template for the routing key, and messages.
 //! Out: for each message, whether its queues have taken it.
 //! Never: creating an exchange or a queue, or counting a message that no queue took.
+//!
+//! `lapin` does not fit, because it takes only its own socket type. This client only publishes. An idle connection
+//! answers no pings, so it is not kept for long.
 
 mod channel;
 mod reply;

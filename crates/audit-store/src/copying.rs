@@ -1,4 +1,8 @@
 //! Brings the copy of a log up to date, oldest bytes first, and applies the retention to it.
+//!
+//! A copy has the same bytes as its log: all nodes have the keys, and synced bytes never change. A holder decrypts
+//! nothing until it reads or checks the copy. Calls do not wait for the copy, which would add a round trip to every
+//! refusal and read.
 
 use std::io;
 

@@ -1,4 +1,7 @@
 //! The index of a segment: a key range and a Bloom filter for each *span*, a run of blocks with up to 256 records.
+//!
+//! Filters need no sorting or compaction. In exchange, a search for a rare value reads 8 bytes for each record in its
+//! time range. A page therefore ends after a limited amount of reading, and may be empty.
 
 use std::ops::Range;
 

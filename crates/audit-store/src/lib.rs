@@ -8,6 +8,14 @@
 //! In: records from listeners and from applied Raft entries; the files of other nodes' logs.
 //! Out: synced records by index or by attribute; tree heads; whether more can be recorded.
 //! Never: shows a record before it is synced, stores plain text, or hides damage.
+//!
+//! Invariants:
+//!
+//! - AU-1: Readers see only synced records.
+//! - AU-2: A segment is complete and synced before the next one is created.
+//! - AU-3: An entry's rows and applied position reach the table database only after its audit records are synced.
+//! - AU-4: A log's synced bytes change only when it is continued with a gap. A copy that contradicts its log is set
+//!   aside, not overwritten.
 
 mod audit_folder;
 mod block;

@@ -1,6 +1,9 @@
 //! Reads a log at startup, and tells a torn write from damage.
 //!
 //! An unreadable end is a torn write unless the file `synced` or a later frame shows that it had been synced.
+//!
+//! The file `synced` is not synced itself, so damage to the very last write before a power failure can pass as a torn
+//! write.
 
 use std::io;
 

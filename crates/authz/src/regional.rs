@@ -3,6 +3,11 @@
 //! In: a view, the sender as its linked cluster describes it, a bus, and the event.
 //! Out: success, or a denial that tells the sender which principal the bus's owner would have to allow.
 //! Never: treats the sender as a local account with the same number, or shows it anything of a policy.
+//!
+//! The principal `*` does not admit other regions by itself. Otherwise accepting a link would change what stored
+//! policies allow, and could make a policy public that had passed the block on public access. Putting the region into a
+//! sender's names is not enough: a condition such as `arn:aws:events:*:111122223333:*` would still match an unrelated
+//! account.
 
 use std::net::IpAddr;
 

@@ -8,6 +8,8 @@
 //! the caller. The service may invoke targets in the rule's account unless explicitly denied, because the target's
 //! creator had that permission. A target in another account must allow the service in its resource policy. For
 //! targets in AWS, see `outside`, and for those that another account has put on the bus, `guests`.
+//!
+//! A target without a role does not act as its creator. That would be an invisible role that ends with the user.
 
 mod connections;
 mod forwarders;

@@ -2,6 +2,9 @@
 //!
 //! A cut depends on the key of the row before it, and not on its position. So rows that are added or deleted change only
 //! the parts around them, and the next backup finds all others at the location.
+//!
+//! So no backup depends on another, none has to be merged, and no table has to track its changes. The price is that
+//! each backup reads everything.
 
 use bytes::Bytes;
 

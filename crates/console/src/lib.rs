@@ -3,6 +3,10 @@
 //! In: requests of browsers.
 //! Out: API calls with the credentials of the browser's login; HTML.
 //! Never: a page or an action that bypasses the API, or loading anything from another site.
+//!
+//! `maud` checks the markup when it is compiled, and escapes by default. Plots are SVG. There are two scripts in
+//! `assets`: htmx (0BSD) repeats an action's dry run while the user types, and `session.js` leads bookmarks into the
+//! session. Everything else works without scripts, and nothing needs a JavaScript build.
 
 mod actions;
 mod html;

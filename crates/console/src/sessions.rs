@@ -1,4 +1,8 @@
 //! The sessions of browsers, and the cookies that name them.
+//!
+//! A session keeps the credentials that logged in, not the rights that they had. So every call is authenticated and
+//! authorized like one over gRPC, and revocation needs no code of its own. Login links stay in one node's memory,
+//! because a link that works once in the whole cluster would need Raft.
 
 use std::sync::Arc;
 

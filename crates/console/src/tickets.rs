@@ -1,6 +1,9 @@
 //! Encrypts a session's login into its cookie, so that any node of the cluster can continue the session.
 //!
 //! A ticket is encrypted like the token of a role session, and opens only together with its session's path.
+//!
+//! A cookie has no room for a certificate chain. It has the identity, serial number, issuer and expiry, which are
+//! enough to check a certificate of the cluster's own CA.
 
 use std::sync::Arc;
 

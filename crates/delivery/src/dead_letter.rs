@@ -1,6 +1,9 @@
 //! Builds dead letters with the same attributes as EventBridge's dead-letter queues.
 //!
 //! Attributes: <https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-rule-dlq.html>.
+//!
+//! A dead letter holds the original event. Storing the transformed text could send a thousand large payloads through
+//! Raft in one checkpoint.
 
 use bytes::Bytes;
 

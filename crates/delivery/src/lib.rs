@@ -4,6 +4,16 @@
 //! Out: delivery attempts, commands that record their outcomes, and responses to leader queries.
 //! Never: attempts a delivery after its term has ended, mixes scheduling decisions with I/O, or decrypts a payload
 //! except for its target.
+//!
+//! Invariants of `delivery_state`:
+//!
+//! - DL-1: A lane can hold a full window of events plus all its loaded references. If not, the dispatcher discards its
+//!   state before committing more.
+//! - DL-2: Running attempts plus uncommitted outcomes never exceed `delivery.max_unconfirmed_deliveries`. Those of
+//!   forwarders count towards a fixed limit of their own.
+//! - DL-3: The watermark passes an event only when each of its deliveries has finished or has a stored reference.
+//! - DL-4: An event is loaded without reading its row only if no reference to it has been reported or read.
+//! - DL-5: A lane that is not active has no work before its timer.
 
 mod allowed_targets;
 mod attempt;

@@ -2,6 +2,8 @@
 //!
 //! A node's share follows the events that wait in the groups that it leads. So one node can use nearly the whole rate
 //! if it has the whole backlog, and several finish theirs at about the same time.
+//!
+//! Equal shares would leave most of the rate unused, because puts fill one shard group before the next.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -3,6 +3,32 @@
 //! In: API requests, and each kind's [`ResourceDefinition`].
 //! Out: commands that store the submitted settings unchanged, and responses built from the stored settings.
 //! Never: per-kind field mapping. Requests, stored resources and responses use the same field names.
+//!
+//! Storage, paging, idempotency, permissions, references, tags, policies, `plan`, `apply` and `export` are generic. To
+//! add a resource type, copy what is there for `ApiDestination` in each step:
+//!
+//! 1. In `statemachine::level::resources`, list the type with the form of its ARN and its stored fields, under a new
+//!    feature. Add it to `API_KINDS` there, and name that entry in `LEVELS`.
+//! 2. Write a `.proto` file with create, describe, update, delete and list. Generic code finds fields by name, so keep
+//!    `name`, `description`, `request_id`, `validate_only`, `allow_stale`, `name_prefix`, `page_size`, `page_token`,
+//!    `next_page_token`, `control_index`, `warnings`, `arn`, `creation_time` and `last_modified_time`. The other fields
+//!    of the create request are stored. Each needs a field of the same name in the resource, and an `optional` one in
+//!    the update request. A field `tags` makes the type taggable.
+//! 3. Describe the type in a module among its feature's handlers, with its references, validation, quota and ranges.
+//!    Zero means unset: set defaults in `check`, and refuse an explicit zero in `check_update`.
+//! 4. Add five rows to `policy::catalog::operations`, and add the type to the rows of the tag operations. Add the ARN
+//!    form to `RESOURCES` in `policy::catalog`. The prefix `events:` lets `BasculeAuditor` read and export the type.
+//!    `resource_handlers!` writes the handlers and permissions. List the operations in `feature!`.
+//! 5. Add the service to `crates/api/src/client.rs`. In `plan::catalog`, describe the type like `DESTINATION`, and add
+//!    it to `RESOURCE_TYPES` after the types that it refers to.
+//! 6. In `crates/cli/src/verbs`, copy `destination.rs`, with a flag per field, and add the command in `verbs.rs`.
+//!    `resource/macros.rs` there shows all that `commands!` takes.
+//! 7. Run `./x test`, which names the test tables to extend. Regenerate the CLI's snapshots (`BASCULE_SNAPSHOTS=write`)
+//!    and the references (`BASCULE_BLESS=1`), and update the manual and the changelog.
+//!
+//! `definition` has all that a type can declare. For examples, see registries (another ARN service, a policy), partners
+//! (a type of the management account), schemas (children, versions), webhook sources (secrets, rights on other
+//! resources) and validators (references, `prepare`).
 
 pub mod access;
 mod calls;

@@ -1,4 +1,8 @@
 //! Derives the seeds of the keys that sign the heads of audit logs.
+//!
+//! Heads are signed when they are exported. Every node has the root key, so a stored signature would prove no more than
+//! the encrypted log and its anchor. A derived key needs no new file. The price is that a signature does not identify a
+//! node.
 
 use bascule_model::id::ClusterId;
 

@@ -2,6 +2,10 @@
 //!
 //! Nothing is carried from one payload to the next, and there is no dictionary. So the size of a result depends only on
 //! its own payload.
+//!
+//! Compressing several events together would let one sender learn about another sender's events. Only the node that
+//! encrypts an event compresses it, because two builds may produce different bytes. Small payloads are only searched
+//! for repeats, because coding single bytes has a high fixed cost.
 
 use std::cell::RefCell;
 

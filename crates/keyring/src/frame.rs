@@ -6,6 +6,10 @@
 //!
 //! Format 2 has two more fields after the slot count: the payload's length (4, big-endian), and its codec (1), which is
 //! 0 for none and 1 for zstd. Both are authenticated.
+//!
+//! An archive with its own key gets a slot in the event's frame, because the archive is written together with the
+//! event. A queue with its own key gets a delivery instead: the queue may belong to another account, whose key must not
+//! be able to stop the bus.
 
 use std::sync::Arc;
 

@@ -2,6 +2,9 @@
 //!
 //! A ciphertext is the recovery key's id (16 bytes), an ephemeral public key (32), and the output of AES-256-GCM under
 //! a key that HKDF derives from the shared secret and both public keys.
+//!
+//! The public half is a setting of the node. If the API could set it, a caller could get the root keys by creating a
+//! backup.
 
 use std::fmt;
 

@@ -18,6 +18,9 @@
 //! The whole object is validated as JSON, regardless of the rules. The matcher rejects the same events as
 //! [`Event::parse`], with the same error. All values of a repeated key count, as in EventBridge. The `str` type
 //! guarantees UTF-8. Text after the closing brace is ignored.
+//!
+//! Stopping after the last needed key would be faster, but would miss a repeated key. A replay could then match other
+//! rules than the put did.
 
 mod anchor;
 #[cfg(target_arch = "x86_64")]

@@ -7,6 +7,10 @@
 //! In: the cluster's CAs; a TCP connection, and the CA that is pinned for the other side.
 //! Out: a stream with the other side's cluster and CA, or the reason why there is none.
 //! Never: accepts a client, operator or node certificate, or writes a key to disk.
+//!
+//! Node certificates are not used, because the other region cannot know which of them are revoked. The sender names its
+//! own cluster in the handshake, and the receiver asks for that cluster's CA alone. Listing all accepted CAs would tell
+//! any client which regions are linked.
 
 mod handshake;
 

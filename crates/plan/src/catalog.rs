@@ -3,6 +3,10 @@
 //! In: the API's requests.
 //! Out: one description per type, for its commands and for `plan`, `apply` and `export`.
 //! Never: defines a flag or makes a call.
+//!
+//! Buses, queues, connections and IAM have their own code, because their files differ from their create requests. A bus
+//! holds its rules and targets, a connection has a `State`, and separate calls set the policies of a queue, user or
+//! role.
 
 use bascule_api::fields::Fields;
 use bascule_api::iam::v1 as iam;

@@ -4,6 +4,9 @@
 //! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`; the keys of a node's seal.
 //! Never: uses a key of another account, sends credentials to a server that the operator has not named, caches a key, or
 //! accepts a key file again after it was destroyed.
+//!
+//! Bascule creates every key at a provider itself. If users could name existing keys, the node's credentials would let
+//! one account use or destroy another account's key.
 
 mod aws_identity;
 mod aws_kms;

@@ -1,6 +1,9 @@
 //! The audit records of one Raft entry. The leader encrypts them together, and every replica stores them after apply.
 //!
 //! Each record is preceded by three varints: the start and end of its call's commands in the entry, and its length.
+//!
+//! The records are encrypted apart from their commands. Otherwise every replica would encrypt each event a second time.
+//! The state machines never see them.
 
 use std::io;
 use std::ops::Range;

@@ -7,6 +7,9 @@
 //! In: the requests of leaders, lost connections, and granted votes.
 //! Out: from when this node may use its own lease; whether it has lost its leader.
 //! Never: reads a clock.
+//!
+//! Until its lease ends, an old leader that is still running can answer queries, such as a queue's depth, from older
+//! rows.
 
 use std::time::Duration;
 

@@ -2,8 +2,33 @@
 //!
 //! The node first stops. Every group must then elect a new leader and commit an entry without it, which proves that the
 //! others have all committed entries. That leader's term becomes the replica's *term floor*: the node never again
-//! follows an earlier leader, or votes for a log without an entry of that term. `docs/internals/design-decisions.md` has the
-//! argument.
+//! follows an earlier leader, or votes for a log without an entry of that term.
+//!
+//! Invariants:
+//!
+//! - RE-1: A node gives up its votes and logs only after every group has committed an entry, in a term that began after
+//!   the node stopped. That term is the replica's term floor.
+//! - RE-2: A replica never follows a leader below its term floor. It never votes for a log that ends below the floor,
+//!   not even for its own.
+//!
+//! The stopped node reads each group's highest term from a majority without it. Every earlier leader had a majority
+//! that overlaps this one, so any leader of a later term was elected after the stop. The node asks for a leadership
+//! transfer, and waits until a leader of such a term T has committed its first entry. Only then does the node replace
+//! its data, with a vote for that leader and the floor T. This is safe for four reasons:
+//!
+//! - No committed entry is lost. So far the node has only been down, which Raft allows, so the log up to that entry
+//!   holds all that was committed before T. From now on the node votes only for logs with an entry of T or later, and
+//!   these hold it too. The node's own later entries are compared as usual.
+//! - Forgotten acknowledgements count for nothing. They went to leaders before T, which the new vote refuses. Later
+//!   leaders began with no record of the node's progress, so openraft never sees a log shrink.
+//! - Forgotten votes elect no leader. They went to candidates whose logs ended before T. A majority without the node
+//!   has the entry of T, so it refuses them, and had not voted in a later term before it took that entry. No term can
+//!   therefore get a second leader through them.
+//! - The only good copy is never given up. A single node, a group of two and a damaged majority cannot commit without
+//!   the node.
+//!
+//! The node also holds no elections below its floor, because the first entries of every log name the first node as the
+//! only voter. Repairs wait for feature level 2, because older builds ignore floors.
 
 use std::collections::{BTreeMap, BTreeSet};
 

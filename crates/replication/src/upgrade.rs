@@ -1,4 +1,7 @@
 //! Decides from the nodes' reports when to raise the cluster's feature level, without I/O.
+//!
+//! The delay before a raise leaves time to roll back. A hold travels in heartbeats and in a local file, because level 0
+//! cannot store anything new.
 
 use std::collections::BTreeMap;
 use std::io;

@@ -3,6 +3,11 @@
 //! In: steps from the entrance of a bus, from delivery, and from apply.
 //! Out: each step to each reader, on the thread where it happened.
 //! Never: waiting, or failing what is observed.
+//!
+//! The node that receives an event reports that it was stored, unmatched or refused. The node that makes an attempt
+//! reports its end, and the leader reports dead letters. These steps happen once in the cluster, so metrics, logs and
+//! spans read them. Every replica also reports what an entry did (`statemachine::shard::facts`). The history reads
+//! those reports, so that it outlives a node.
 
 mod commits;
 mod entrance_counts;

@@ -7,6 +7,9 @@
 //! In: the text of a schema; the text of an event.
 //! Out: the verdict, and the place and rule of a violation.
 //! Never: a file, the network, work beyond [`crate::limits`], or a value of an event in a message.
+//!
+//! A time limit would give different verdicts on different nodes. The prices of steps depend on how the library works,
+//! so its version is pinned. After an update, run `./x bench schemas`.
 
 mod document;
 mod explain;

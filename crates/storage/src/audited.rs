@@ -2,6 +2,9 @@
 //!
 //! The database may flush at any time, and a flushed entry is not applied again. The Raft log is purged only after a
 //! flush, so every record is always in the audit log or in an entry that the next start applies.
+//!
+//! Rows wait for the audit log, but puts do not. Only apply knows whether it refused a command, so a lost record must
+//! come from applying the entry again. Control rows are not buffered, so a control change waits for one more sync.
 
 use std::sync::Arc;
 

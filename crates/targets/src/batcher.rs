@@ -2,6 +2,9 @@
 //!
 //! An attempt that gets a call slot makes the call, and takes along the messages that wait for a slot. So a message waits
 //! for no timer, batches grow with the load, and no task is needed.
+//!
+//! Retries, pacing and dead letters therefore need not know about batches. An attempt that has waited sends nothing if
+//! its leader, target or permissions have changed since.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;

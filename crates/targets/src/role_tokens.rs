@@ -3,6 +3,13 @@
 //! In: a target and an audience; the signing keys from the view.
 //! Out: a new token for each request; the public keys; the command that adds a key.
 //! Never: a token for a role that may not invoke the target, or a private key that is stored or sent unwrapped.
+//!
+//! The default is ES256. AWS and the common libraries accept it, and signing is cheap enough for a new token in each
+//! webhook request. AWS does not accept Ed25519. Signing keys are random: a key derived from the root key would change
+//! whenever a node is removed, and break verifiers that use static files.
+//!
+//! A token needs no `Allow` of its own. It is useful only where its role is trusted, and passing the role to the target
+//! was authorized.
 
 pub mod documents;
 pub mod rotation;

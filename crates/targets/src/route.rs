@@ -2,6 +2,9 @@
 //!
 //! People who migrate keep their account number and region, so the same ARN can mean both. The built-in queue or bus
 //! then wins, unless a connection names that service. So does a bus in a linked region.
+//!
+//! A target stores its route. Resolving the route at each delivery would let a new connection redirect existing
+//! targets.
 
 use bascule_model::arn::Arn;
 use bascule_model::cause::Cause;

@@ -1,6 +1,9 @@
 //! The built-in managed policies, which are compiled into the program and change only with an upgrade.
 //!
 //! They cover publishers, rule managers, consumers, auditors and administrators.
+//!
+//! They have no rows, so an upgrade rewrites none. Attachments are ARNs, which is safe because an attached policy
+//! cannot be deleted.
 
 use std::sync::{Arc, LazyLock};
 

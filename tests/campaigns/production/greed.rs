@@ -3,6 +3,17 @@
 //! In: the running cluster.
 //! Out: the time of each turn; an error if the account met no limit, or another account met one.
 //! Never: a fault of a node.
+//!
+//! The account calls only as fast as it must, because processor time has no shares. These shares are not filled here,
+//! and have only unit tests:
+//!
+//! - Records and attempts that wait to be written, DNS lookups, forwarders' attempts and a link's memory. Filling them
+//!   needs a stalled disk, name server or link, which delays all accounts by itself.
+//! - Ids of Bascule's own events, and past periods of metrics, which need hours of load.
+//! - Clients of API destinations, OAuth tokens, keys of OIDC providers and lists of client certificates, which need
+//!   more resources than one account may have by default.
+//! - Writes to another node, HTTP connections to targets and counts in progress, which need a load that takes all
+//!   processors.
 
 mod bodies;
 mod collector;

@@ -1,4 +1,7 @@
 //! Runs the same cases against every kind of outside target, and counts arrivals at the peer.
+//!
+//! The cases are success, throttling, refusal, and a peer that is slow, dead, garbled or never ends its reply. A proxy
+//! in front of the peer causes the last four.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;

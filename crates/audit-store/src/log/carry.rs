@@ -1,5 +1,8 @@
 //! Gives each account a share of a log that has a size limit. A log can lose only its oldest segments, so the records in
 //! them that are within their account's share are first appended again.
+//!
+//! A log for each account would multiply syncs, copies and anchors. Refusing a busy account's calls instead would turn
+//! `audit.data_max_mib` into a limit on that account's events for the whole retention period.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! The names and contents of tiles and entry bundles (c2sp.org/tlog-tiles), and a writer that makes them from records.
+//!
+//! The client builds the tiles. A node stores only the incomplete tiles at the start of each file, which saves 32
+//! incompressible bytes per record.
 
 use super::tree::{TILE_WIDTH, Tree, leaf_hash, level_sizes};
 

@@ -1,4 +1,6 @@
 //! The node's two async runtimes and their task spawners.
+//!
+//! A single Raft thread would be slightly faster, but a stalled disk would stop its heartbeats.
 
 use std::sync::Arc;
 

@@ -1,4 +1,7 @@
 //! Lists the features, and starts those of their workers that run beside delivery.
+//!
+//! To add a feature, copy the manifest and `lib.rs` of `crates/features/alarms`. Name the crate here and in the
+//! workspace's `Cargo.toml`, also among its profiles. `./x test tidy` then asks for the rest.
 
 #[cfg(test)]
 mod permission_tests;

@@ -2,8 +2,8 @@
 //! keys.
 //!
 //! These keys give full control of the cluster. They are sent only after the control group has accepted the caller's
-//! token. The caller verifies the connection against the CA hash in that token (see [design
-//! decisions](../../../docs/internals/design-decisions.md)).
+//! token. The caller verifies the connection against the CA hash in that token.
+//! `docs/internals/design-decisions.md` says why every node gets the CA's key.
 
 use std::net::IpAddr;
 use std::path::PathBuf;

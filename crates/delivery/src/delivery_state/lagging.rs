@@ -1,6 +1,9 @@
 //! Finds the lanes that have held back the watermark for too long.
 //!
 //! A full window stops the deliveries of all accounts. So an account that has used up its share gets less time.
+//!
+//! The dispatcher detaches such a lane, as it does a lane that is paused or lacks permission. A detach scans the events
+//! that are not loaded yet. While these are many, the lane only parks its deliveries.
 
 use std::collections::{BTreeMap, BTreeSet};
 

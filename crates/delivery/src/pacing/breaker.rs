@@ -2,6 +2,9 @@
 //!
 //! Failed attempts alone never open it, because their events may be the cause. They only ask for a check of the target,
 //! which sends no event.
+//!
+//! No status code and no count of failures tells a dead server from one tenant's broken path. So every event gets a
+//! first attempt, which is never more load than a healthy target has, and only retries have a budget.
 
 use bascule_model::time::Millis;
 

@@ -3,6 +3,9 @@
 //! In: questions from the API, the records of all nodes, and the leaders' state of pending deliveries.
 //! Out: answers in the API's terms. This file gathers the facts, and `answer` decides what they mean.
 //! Never: an event's values for a caller who may not read it, or a failure because a node is down.
+//!
+//! A new way of not arriving gets a value of `DiagnosisReason` in the API. The tests then ask for its texts and an
+//! example.
 
 mod answer;
 mod delivery;

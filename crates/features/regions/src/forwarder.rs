@@ -3,6 +3,10 @@
 //! In: attempts from `delivery`; tests and health checks of targets.
 //! Out: transfers, each with events of one target and shard group; an outcome per event.
 //! Never: sending an event that came from another region, or one that an old view alone allows.
+//!
+//! A forwarder waits as a whole. A retry time per event would rewrite a large backlog again and again, and scatter its
+//! order. So a failed transfer writes nothing and counts no attempt, and the oldest event probes the link. Only an
+//! event that the other bus's policy denies is parked by itself.
 
 mod lane;
 mod outcomes;

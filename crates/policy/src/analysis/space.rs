@@ -1,4 +1,6 @@
 //! The set of requests that a question covers: which parts are unknown, and what form they can have.
+//!
+//! A new condition key outside its action's service must be added here too.
 
 use bascule_model::arn::Scope;
 

@@ -2,6 +2,8 @@
 //!
 //! Below feature level 3 such a call is decided under the broader action alone. Stored policies rely on that, so a
 //! statement for the broader action also applies to the narrow one.
+//!
+//! A new operation of this kind needs a row here. `tests/aws/test_deny.py` fails until it has one.
 
 /// Each broader action, with its narrow ones. They have its resource types.
 pub const NARROW_ACTIONS: &[(&str, &[&str])] = &[

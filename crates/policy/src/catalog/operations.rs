@@ -2,6 +2,27 @@
 //!
 //! The gRPC routes, the audit log, the linter and the analyzer all read this table. An `rpc` in `proto/` without a row
 //! does not compile. Actions that exist in AWS keep their names; the others have the prefix `bascule:`.
+//!
+//! To add an operation:
+//!
+//! 1. Add its `rpc` to `proto/`, and its row to this table. Give each new text field the option `audit`, which decides
+//!    what audit records show.
+//! 2. List the operation in `feature!` in the `lib.rs` of one feature. The daemon does not compile until you do.
+//! 3. In that feature's `access.rs`, say in `requires_permission!` which resource a request names.
+//! 4. In its handlers, write a function that validates the request and a method that executes it. List both in
+//!    `handlers!`.
+//! 5. Add a row in `tests/tests/access/permissions/`, which proves that the call is refused without its right. An
+//!    update also needs a row in `tests/tests/access/updates.rs`. What an update needs because of the stored resource
+//!    goes into `permissions::updates`. A test in `permissions::flow` asks what a change does to where events go.
+//! 6. For a new service, add an entry to `stubs!` in `crates/api/src/client.rs`. A CLI verb calls `client.read`, or
+//!    `client.write` for a change that its request id makes safe to retry.
+//! 7. Run `clients/go/run generate`, and commit the Go stubs. The other clients generate theirs when they are built.
+//!
+//! Code that must tell two refusals apart gives each a `model::cause::Cause`, and never reads their text.
+//!
+//! Only decoding, the handler and encoding may depend on an operation's types, because generic code is compiled again
+//! for each operation. Each crate that awaits an `async fn` compiles it again too, so a large one that features share
+//! returns a boxed future.
 
 use super::{
     ACCOUNT, ALARM, ARCHIVE, BUS, CLUSTER, CONNECTION, CONTROL_POLICY, DESTINATION, DETECTOR, DISCOVERER,

@@ -6,6 +6,8 @@
 //! First, each leader pauses writes and pins its rows. Once all have, each confirms with a majority that its group has
 //! committed nothing since, and resumes. The pinned rows were then the state of all groups between the two steps. The
 //! confirmation alone guarantees this; the pause only lets it succeed under load.
+//!
+//! Tracking the dependencies between groups instead would slow every put.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

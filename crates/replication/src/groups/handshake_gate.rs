@@ -5,6 +5,8 @@
 //!
 //! Votes are also blocked for one lease after startup, because a restarted node has forgotten which leader's lease it
 //! confirmed. After a repair, they are blocked for candidates whose log ends below the group's term floor.
+//!
+//! Waiting after a start is cheaper than a disk write per heartbeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //! assignment.
 //!
 //! [`crate::placement`] computes the plans and steps. This module proposes and executes them one at a time.
+//!
+//! A replica that moves away leaves its data behind, which costs disk space.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -2,6 +2,9 @@
 //!
 //! It first restarts the replica's append stream. That does not reach a replication task that hangs inside openraft,
 //! which creates new tasks only for a new term. So the leader then gives up leadership.
+//!
+//! A leader that cannot commit only suspends its lease. An election would cancel the snapshot that the leader may be
+//! waiting for.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,7 @@
 //! Decides which data keys are due for rotation, and builds the commands that replace them.
+//!
+//! A rotation has no job record. The control leader derives from the view which keys are due, so a new leader continues
+//! without a handover.
 
 use std::sync::Arc;
 

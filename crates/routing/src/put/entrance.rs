@@ -2,6 +2,11 @@
 //!
 //! An event that matches nothing is acknowledged without being stored. One that a validator rejects takes the same
 //! path, so that it is reported, and its `result` is an error.
+//!
+//! A new source of events calls `admit` and then `store`. It chooses who may get its events (`Audience`) and how a
+//! repeat is recognized (`Placement`). It gets its permit as a `Sender` of `authz::entrance`, counts itself for the
+//! audit log in `steps::entrance_counts`, and must be listed in `analysis::entrances`. Replays and redrives name their
+//! targets, and skip archives and tails.
 
 use std::sync::Arc;
 

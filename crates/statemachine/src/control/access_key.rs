@@ -1,4 +1,8 @@
 //! Applies access key commands. Keys are stored in their user's row, and secrets are never decrypted here.
+//!
+//! Secrets are encrypted and not hashed, because verifying a signature needs them. They use a data key of the cluster,
+//! and are bound to the user and the key id. A prompt repeat of the request returns the same secret, so a lost response
+//! leaves no unusable key.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::USER_ACCESS_KEYS_LIMIT_COUNT;

@@ -1,4 +1,6 @@
 //! Applies the state changes of customer-managed keys, which are stored as generic resources and never deleted.
+//!
+//! The record of a destroyed key stays, which tells permanent loss from an outage.
 
 use bascule_model::cause::Cause;
 use bascule_model::fault::{Fault, Kind};

@@ -1,4 +1,8 @@
 //! Rewrites the control rows for a node that continues alone after the cluster has lost its majority.
+//!
+//! The rows are changed directly, so a recovery needs no new command and works at every feature level. Peers then need
+//! a new CA, because the lost nodes may admit members that the survivor has never heard of. A node believes a single
+//! member that says it was removed, since only the survivor knows.
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, NodeId};

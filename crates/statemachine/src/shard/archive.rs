@@ -1,4 +1,11 @@
 //! Stores events in archives and log groups, and deletes them in bounded steps when they expire or their owner is deleted.
+//!
+//! Rows are keyed by the minute of ingestion and numbered without gaps. So keys only grow, and retention deletes rows
+//! without reading them. A summary per minute holds the range of event times, which saves an index row per event. In
+//! exchange, a read examines every minute that overlaps its window.
+//!
+//! A log group uses the same tables, in one shard group. Its streams are hidden resources, and a stream's uid takes the
+//! place of an event's stamp hash.
 
 use std::borrow::Cow;
 

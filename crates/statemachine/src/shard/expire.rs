@@ -1,4 +1,7 @@
 //! Deletes the messages and dead letters that the leader lists as expired, after checking them against group time.
+//!
+//! A sweep inside apply would slow every entry, and an index by age would add a row per message. Because apply checks
+//! group time, replicas agree, and a wrong clock deletes nothing early.
 
 use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
 use crate::shard::apply_context::ShardApplyContext;

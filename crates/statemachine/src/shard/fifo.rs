@@ -2,6 +2,9 @@
 //!
 //! The messages have the same rows as those of other queues, so counts, purges and expiry need no second way. Each
 //! group is also a chain, and a receive looks only at the index of their heads.
+//!
+//! All FIFO queues of an account share a shard group. A message then moves to its dead-letter queue and back in one
+//! step each, and keeps its order. The price is one group's throughput for all these queues.
 
 use bascule_model::uid::Uid;
 

@@ -2,6 +2,9 @@
 //!
 //! An attempt can go to any group, where it costs one row and no read. Only a client that is in doubt pays more: it
 //! closes the attempt in all groups, which tells it what was stored and keeps a late proposal from storing the rest.
+//!
+//! Automatic retries do not use tokens, because a token ties its put to one group, and a token per entry would scatter
+//! a call over many groups. The price is that all groups must answer a client that is in doubt.
 
 use bascule_model::time::Millis;
 

@@ -3,6 +3,9 @@
 //! A lane is one forwarder in one shard group of the sender. Its floor is the lowest sequence number that the sender
 //! still has pending. Only events from the floor on can be repeated, so only their arrivals are remembered.
 //! Forgetting a row too early can store an event twice, but cannot lose one.
+//!
+//! All transfers of a lane go to one shard group, which refuses events below the floor. A sender that was restored from
+//! a backup lowers the floor again.
 
 #[cfg(test)]
 mod tests;

@@ -3,6 +3,13 @@
 //! In: the calls of the ports `Tables` and `Snapshots`, and a store that implements the same ports.
 //! Out: views of both together; batches of the changes that remain at a flush or at the memory limit.
 //! Never: writes rows without their applied state, or buffers the control group, whose keys sort differently on disk.
+//!
+//! Most events are delivered within milliseconds, and the tables have no write-ahead log anyway. The price is a longer
+//! replay of the Raft log after a crash. A deletion is kept only if the row may be on disk. Readers share the changes
+//! by copy-on-write, so they never block apply.
+//!
+//! The largest group is written in the background when it uses an eighth of `storage.row_memory_mib`, or when all
+//! groups together use half. Apply waits only at the limit itself.
 
 mod change_map;
 mod group;

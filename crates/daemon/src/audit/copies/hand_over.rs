@@ -2,6 +2,8 @@
 //!
 //! The node stops recording, the others fetch what it has, and its last heads become anchors. Only those anchors prove
 //! later that no record came after the copies.
+//!
+//! So the copy of a dead node's log is always reported as a gap, even if it happens to be complete.
 
 use std::sync::Weak;
 use std::time::Duration;

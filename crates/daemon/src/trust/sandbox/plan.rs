@@ -1,4 +1,7 @@
 //! Derives from the settings what a node must still be able to do inside the sandbox.
+//!
+//! New code that writes outside the node's folders must add its path here. The default sandbox does not restrict reads,
+//! because a reload can name certificates anywhere, and Landlock's rules cannot be widened later.
 
 use std::env;
 use std::os::unix::fs::FileTypeExt;

@@ -1,4 +1,6 @@
 //! Finds the key files that a node writes itself, and rewrites them under another seal.
+//!
+//! The seal changes at a start, not by a call. The configuration then always says what the next start needs.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions, Permissions};

@@ -1,4 +1,7 @@
 //! Refuses the targets that a region-only bus may not have, and warns about those that it has or cannot check.
+//!
+//! The setting is checked on each hop, and is not stored with the event. A region-only bus may send only to another
+//! one, so events need no mark, and the setting also covers events that are already stored.
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;

@@ -1,4 +1,7 @@
 //! Finds the rules that may have been meant for an event but did not get it, and says why they did not.
+//!
+//! The search runs when someone asks. At the put, it would slow every event for the few that anyone asks about. The
+//! price is that the rules may have changed since.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,7 @@
 //! Serves HTTP/2 on one connection from a linked cluster, with limits on the size, time and memory of requests.
+//!
+//! Responses carry heartbeats. On a slow network, an HTTP/2 ping would wait behind megabytes of events, and its timeout
+//! would close a connection that works. The direction from the receiver is nearly idle.
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -2,6 +2,8 @@
 //!
 //! The hop limit ends such a loop with a dead letter. The search must not reveal other accounts' configuration, so it
 //! hides their names, ignores their patterns, and follows only those of their targets that policies allow.
+//!
+//! A loop is not refused, because EventBridge's clients expect such rules to be accepted.
 
 use std::collections::{BTreeSet, VecDeque};
 

@@ -1,4 +1,8 @@
 //! Wire format of what an entry carries only for the history of events. No row holds any of it.
+//!
+//! An append carries the origin of its events, and a checkpoint carries the leader's attempts, which would otherwise be
+//! lost with the leader. An entry that holds an origin or an error text is encrypted as a whole, because these name
+//! callers and quote targets.
 
 use prost::{Enumeration, Message};
 

@@ -1,4 +1,7 @@
 //! Maps the keys of log entries to their locations in segments, with about eight bytes of memory per entry.
+//!
+//! The index is not stored. A start reads and verifies every segment, including purged entries. So a start takes longer
+//! while the log is kept for an absent replica.
 
 use std::collections::BTreeMap;
 use std::ops::Bound::{Excluded, Included, Unbounded};

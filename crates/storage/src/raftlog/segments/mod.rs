@@ -7,6 +7,11 @@
 //! In: batches of writes, and a folder of segment files.
 //! Out: the stored values; the position where the log ends or is damaged.
 //! Never: decides whether a damaged end may be removed, or changes a file before it is told to start writing.
+//!
+//! Raft log libraries do not fit. `raft-engine` 0.4 panics on I/O failures from which it cannot recover, but a node
+//! must survive a full disk. It also handles a damaged end by a fixed mode, while Bascule must first compare that end
+//! with `synced` and the tables. `raft-log` and `raft-wal` hold one group per log, so each group would need its own
+//! sync. `okaywal` and `wal-db` have no index, truncation or purging per group. None of these was measured.
 
 mod checkpoint;
 mod codec;

@@ -1,4 +1,7 @@
 //! Delivers the dead letters of a bus again, and releases its quarantined events.
+//!
+//! A row's key names the target that failed. One `Redeliver` command deletes the row and stores the event for that
+//! target alone.
 
 use std::collections::{BTreeMap, BTreeSet};
 

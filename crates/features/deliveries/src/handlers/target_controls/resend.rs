@@ -1,4 +1,7 @@
 //! Handles ResendEvent, which finds a stored event and makes it pending again for one target.
+//!
+//! A resend gets a new delivery id, because it must arrive even if the first delivery did. A redrive keeps the id. A
+//! resend scans archives, because an index of ids would add a row to every archived event.
 
 use bascule_api::admin::v1::{EventStore, ResendEventRequest, ResendEventResponse};
 use bascule_api::status::Refusal;

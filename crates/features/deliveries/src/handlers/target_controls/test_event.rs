@@ -1,4 +1,7 @@
 //! Handles TestTarget, which sends a sample event to a target or shows what it would get.
+//!
+//! A test needs the same rights as putting the target. The caller chooses the payload, and so uses the target's role
+//! like someone who gives the target a constant input.
 
 use std::sync::Arc;
 
