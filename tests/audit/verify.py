@@ -1,6 +1,6 @@
 """Verifies an export of `bascule audit export-tiles`, independently of the Rust code.
 
-It follows C2SP signed-note, tlog-checkpoint and tlog-tiles, RFC 6962 and docs/security/audit-verification.md.
+It follows C2SP signed-note, tlog-checkpoint and tlog-tiles, RFC 6962 and docs/reference/calls/audit-proofs.md.
 It holds all hashes in memory.
 
     verify.py FOLDER PUBLIC_KEY_FILE [EARLIER_MANIFEST_OR_CHECKPOINT ...]

@@ -4,13 +4,14 @@
 pub(crate) const CALL_LIMIT_MS: u64 = 30_000;
 /// Length of the `Host` header: a DNS name and a port.
 pub(crate) const HOST_LIMIT_BYTES: usize = 260;
-/// Time for a request body to arrive.
+/// Time for a request body to arrive. A slower request gets status 408.
 pub(crate) const BODY_LIMIT_MS: u64 = 10_000;
-/// Size of a request body. It fits a payload of 1 MiB that is fully percent-encoded.
+/// Size of a request body. It fits a payload of 1 MiB that is fully percent-encoded. A larger body gets status 413.
 pub(crate) const BODY_LIMIT_BYTES: usize = 4 * 1_024 * 1_024;
 /// Bodies up to this size do not count towards [`BODIES_LIMIT_BYTES`], so large requests cannot block them.
 pub(crate) const SMALL_BODY_BYTES: usize = 32 * 1_024;
 /// Total size of the request bodies in memory, and separately of the responses that clients have not read yet.
+/// Each account has a share. Further requests get status 503.
 pub(crate) const BODIES_LIMIT_BYTES: usize = 256 * 1_024 * 1_024;
 /// The same for one client address.
 pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
@@ -18,7 +19,9 @@ pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
 pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
 /// Length of an access key id.
 pub(crate) const KEY_ID_LIMIT_BYTES: usize = 128;
-/// Attempts that a node remembers for replay protection.
+/// Signed changes that a node remembers for replay protection, each for 6 minutes. Each account has a share. Further
+/// changes get `ThrottlingException`. Changes whose invocation id is unsigned fill at most half of the limit, and then
+/// pass without being remembered.
 pub(crate) const REPLAY_LIMIT_ATTEMPTS: u64 = 500_000;
 /// The same for one user or web identity, including its sessions.
 pub(crate) const REPLAY_ORIGIN_LIMIT_ATTEMPTS: u64 = 50_000;

@@ -2,6 +2,9 @@
 //!
 //! A signature can be verified only after its body has arrived, and key ids and the paths of webhooks are not secret.
 //! So when memory is short, the address that holds the most without having authenticated loses its largest body.
+//!
+//! On an otherwise idle node, displacing a sender of 1 MiB takes about 250 addresses, or that sender's own. Behind a
+//! load balancer all clients share one address, unless `listen.proxy_protocol_from` is set.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};

@@ -3,6 +3,9 @@
 //! A repeated signature proves nothing. Signatures have a resolution of one second, so clients that share a key send
 //! the same one for the same call, from any address, and minutes apart if their clocks differ. Only the ID that an SDK
 //! gives each attempt tells a copy from such a call.
+//!
+//! If `amz-sdk-invocation-id` is signed, a repeat is always refused. If it is unsigned, a repeat is refused only if
+//! that header and `amz-sdk-request` are unchanged. Without the header, no repeat is refused, as in AWS.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

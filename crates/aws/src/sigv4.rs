@@ -1,4 +1,8 @@
 //! Parses and verifies AWS Signature Version 4. It does no I/O: the time and the secret are arguments.
+//!
+//! A signature must name the service and the cluster's region; IAM and STS also accept `us-east-1`. It must cover the
+//! body, `Host`, `X-Amz-Date`, `X-Amz-Target` and `X-Amz-Security-Token`. For a `CloudEvents` request it must also
+//! cover `Content-Type`, `Content-Encoding` and all `ce-*` headers.
 
 use http::header::AUTHORIZATION;
 use percent_encoding::{AsciiSet, percent_encode};

@@ -1,4 +1,7 @@
 //! The provider for AWS KMS and servers with the same API.
+//!
+//! Each key has its label as its description and as a tag. If the response to a creation is lost, an unused key can
+//! remain. The node then logs that key's label, and gives its second attempt the suffix `-2`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

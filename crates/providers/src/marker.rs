@@ -4,6 +4,10 @@
 //! as it would at the wrong server. So an unused key, the marker, is first created next to the key. Only a provider
 //! that had the key can have its marker. A record in the cluster could not show this, because each node has its own
 //! provider settings.
+//!
+//! The marker has the key's name and the suffix `-destroyed`, and is removed afterwards. An operator can delete a
+//! marker that remains once the key is destroyed. If the marker cannot be created, the key is still destroyed, but an
+//! interrupted destruction then needs `--accept-missing`.
 
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 

@@ -1,4 +1,7 @@
 //! What verification can find, and a bounded list of findings.
+//!
+//! `prefix-dropped` is also reported if records newer than an earlier head have already expired. `inserted` is also
+//! reported for a stray file in a node's folder, if nothing but lost records was found.
 
 use std::ops::Range;
 

@@ -144,7 +144,8 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("tls.certificate", Path, Unset).applies(Reload).about(
         "An externally issued server certificate chain in PEM format, leaf first. Requires `tls.key`. It does \
-         not change who issues client certificates. Defaults to `server.pem` in `tls.folder`.",
+         not change who issues client certificates. Defaults to `server.pem` in `tls.folder`. `basculed issue` adds \
+         this certificate's root CA to each client's `authority.pem`.",
     ),
     ConfigKey::new("tls.key", Path, Unset).applies(Reload).about(
         "The server's private key in PEM format, closed to other users. Defaults to `server.key` in `tls.folder`.",
@@ -184,7 +185,8 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("keys.folder", Path, Unset).about(
         "The folder for keys of the `local` provider and other keys that nodes copy to each other. It must be \
-         writable and outside the data folder. Defaults to `managed` next to `keys.root`.",
+         writable and outside the data folder. Defaults to `managed` next to `keys.root`. Nodes must not share it. \
+         Under the packaged systemd unit, another location needs its own `ReadWritePaths=`.",
     ),
     ConfigKey::new("keys.providers", Path, Unset).about(
         "A TOML file that defines external key providers: AWS KMS, Vault Transit and PKCS#11. All nodes need the \
@@ -334,7 +336,9 @@ pub const KEYS: &[ConfigKey] = &[
         ),
     ConfigKey::new("delivery.allow_private", Texts, Value("")).about(
         "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
-         addresses are allowed. A range can be restricted, as in `10.1.0.0/16 account=111122223333 port=443`.",
+         addresses are allowed. A range can be restricted, as in `10.1.0.0/16 account=111122223333 port=443`. \
+         Both restrictions can be repeated, and `port=9092-9094` is a range. The account is the owner of the \
+         connection or OIDC provider.",
     ),
     ConfigKey::new("delivery.allow_http", Texts, Value("")).about(
         "Private address ranges in which API destinations and OAuth servers may have `http://` URLs, in the form of \
@@ -379,13 +383,16 @@ pub const KEYS: &[ConfigKey] = &[
         .about("The folder with the files `token` and `ca.crt` of a service account. It needs no permission of its own."),
     ConfigKey::new("sandbox.mode", OneOf(&["standard", "strict", "off"]), Value("standard")).about(
         "`standard` restricts file writes with Landlock and system calls with seccomp, if the kernel has them. \
-         `strict` also restricts reads, and refuses to start without both.",
+         `strict` also restricts reads, and refuses to start without both. It allows reading system folders, and the \
+         folders of files that settings or `AWS_*` variables name.",
     ),
     ConfigKey::new("sandbox.read_paths", Paths, Value(""))
         .about("Further files and folders that the node may read in `strict` mode."),
     ConfigKey::new("sandbox.write_paths", Paths, Value("")).about(
         "Further files and folders that the node may read and write, such as those of a PKCS#11 module. Listing a Unix \
-         socket allows all Unix sockets.",
+         socket allows all Unix sockets. The node can always write to `node.data`, `audit.dir`, `tls.folder`, \
+         `keys.folder`, `delivery.log_folder`, `backup.location`, and the folders of `keys.root` and \
+         `delivery.log_file`.",
     ),
     ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
         .applies(Reload)

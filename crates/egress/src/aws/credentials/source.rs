@@ -1,5 +1,10 @@
 //! Chooses where role credentials come from, by the variables that the AWS SDKs read
 //! (<https://docs.aws.amazon.com/sdkref/latest/guide/standardized-credentials.html>).
+//!
+//! `AWS_ACCESS_KEY_ID` and `~/.aws/config` are not read. Token files are read again for each renewal, and their mode is
+//! not checked, because the platform chooses it. STS and container URLs must use HTTPS, unless they name loopback or
+//! the agent of ECS or EKS. They are verified with the system's CAs and a provider's `ca_file`, or only with
+//! `AWS_CA_BUNDLE` if that is set.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
