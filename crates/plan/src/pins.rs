@@ -24,9 +24,16 @@ use crate::resource::compact;
 use crate::resource_type::warning;
 use crate::{Setup, references};
 
-/// The key of a validator's pinned content.
+/// The key of a validator's pinned content. `apply` pins the version that has this type and content, apart from white
+/// space, which needs `schemas:ListSchemaVersions`.
+///
+/// If there is no such version, `apply` adds it, and then adds the schema's own content again, so that this stays the
+/// newest. The pinned version need not be compatible with the others. While it is added, validators that follow the
+/// newest version use it for a moment, and the plan says so.
 pub const PINNED_SCHEMA: &str = "PinnedSchema";
-/// The key of its number.
+/// The key of its number in the cluster that the folder is applied to. `plan` warns of it in a new validator. If the
+/// schema will have no such version, `plan` and `apply` stop before any change. They cannot foresee the number of a new
+/// version after the newest one was deleted.
 pub const SCHEMA_VERSION: &str = "SchemaVersion";
 /// What a plan calls the change of a schema that gains versions for its validators.
 pub const VERSIONS: &str = "Versions";

@@ -59,6 +59,10 @@ impl fmt::Display for Mismatch {
 /// Checks a pattern against the schemas for its source and detail type, in a bounded number of steps. A field that a
 /// schema does not list counts as absent, unless the schema provides for other fields.
 ///
+/// It finds fields that a schema does not list, values of the wrong type or outside an `enum`, and unknown detail types
+/// of a known source. A source that no schema names is reported only for a likely mistake: it is nearly a known source,
+/// or the pattern nearly fits a schema that names none.
+///
 /// # Errors
 /// Fails if no alternative of the pattern can match, with the reason for the first.
 pub fn can_match(candidates: &[Candidate<'_>], pattern: &Pattern) -> Result<(), Mismatch> {

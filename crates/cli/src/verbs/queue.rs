@@ -191,6 +191,8 @@ commands! {
     ///
     /// After Ctrl-C or SIGTERM, running commands may finish. The drain timeout or a second signal kills them. The exit
     /// code is then 1, as it is if a message of `--count` was not deleted.
+    ///
+    /// BASCULE_MESSAGE_GROUP_ID holds the message's group. If the command cannot be started, the exit code is 2.
     Consume(it: consume::Consume) => Box::pin(consume::consume(it, ctx)).await;
     /// Permanently delete received messages
     DeleteMessage(delete: messages::Delete) => messages::delete(delete, ctx).await;
