@@ -50,111 +50,139 @@ macro_rules! catalogue {
 }
 
 catalogue! {
-    /// A field is missing, too long or of the wrong shape.
+    /// A field is missing, too long or of the wrong form. Correct the field that the message names.
     ValidationFailed "VALIDATION_FAILED" InvalidArgument "ValidationException" Never;
-    /// An event pattern does not compile.
+    /// An event pattern is invalid. Correct it, and try it out with `bascule pattern test`.
     EventPatternInvalid "EVENT_PATTERN_INVALID" InvalidArgument "InvalidEventPatternException" Never;
-    /// A schedule expression is invalid or not allowed here.
+    /// A schedule expression is invalid, or is not allowed here. Correct the expression as the message says.
     ScheduleInvalid "SCHEDULE_INVALID" InvalidArgument "ValidationException" Never;
-    /// A policy document is malformed or has an element that its kind does not allow.
+    /// A policy document is malformed, or has an element that its kind does not allow. Correct it, and check it with
+    /// `bascule policy lint`.
     PolicyInvalid "POLICY_INVALID" InvalidArgument "ValidationException" Never;
-    /// A policy document is longer than its limit.
+    /// A policy document is longer than its limit. Shorten it. The inline policies of a user or role share one limit.
     PolicyTooLong "POLICY_TOO_LONG" InvalidArgument "PolicyLengthExceededException" Never;
-    /// A page token is invalid, has expired, or belongs to a list with different filters.
+    /// A page token is invalid, has expired, or belongs to a list with different filters. List again from the first
+    /// page.
     PageTokenInvalid "PAGE_TOKEN_INVALID" InvalidArgument "ValidationException" Never;
-    /// A request id was used before with other content.
+    /// The request id was used before for a different request. Use a new id.
     RequestIdReused "REQUEST_ID_REUSED" FailedPrecondition "ValidationException" Never;
-    /// A name, tag or description looks like a secret.
+    /// A name, tag or description looks like a secret. Remove the secret from the text. This reason is reserved, and no
+    /// call returns it at present.
     SecretInText "SECRET_IN_TEXT" InvalidArgument "ValidationException" Never;
-    /// The target's address is not allowed for outgoing requests.
+    /// The target's address is not allowed for outgoing requests. Use a public address, or ask an operator to allow the
+    /// address in `delivery.allow_private`. This reason is reserved, and no call returns it at present.
     TargetAddressRefused "TARGET_ADDRESS_REFUSED" InvalidArgument "ValidationException" Never;
-    /// A call came without a deadline.
+    /// The call has no deadline. Set a deadline on every call except a stream.
     DeadlineMissing "DEADLINE_MISSING" InvalidArgument "ValidationException" Never;
-    /// A request is larger than the limit of its kind.
+    /// The request is larger than the limit for its kind. Split it into smaller requests.
     RequestTooLarge "REQUEST_TOO_LARGE" OutOfRange "ValidationException" Never;
-    /// No such operation.
+    /// The node does not have this operation. Check the operation's name, and compare the client's version with the
+    /// cluster's.
     OperationUnknown "OPERATION_UNKNOWN" Unimplemented "UnknownOperationException" Never;
 
-    /// A field of an entry is missing, too long or of the wrong shape.
+    /// A field of an entry is missing, too long or of the wrong form. Correct the field that the message names, and
+    /// send that entry again.
     EntryInvalid "ENTRY_INVALID" InvalidArgument "InvalidArgument" Never;
-    /// An entry's detail is not a JSON object.
+    /// An entry's detail is not a JSON object. Send an object, such as `{"id":1}`.
     EntryDetailMalformed "ENTRY_DETAIL_MALFORMED" InvalidArgument "MalformedDetail" Never;
-    /// An entry's detail breaks the schema that its bus enforces.
+    /// A validator of the bus found the event invalid. Correct the field that the message names, or change the schema.
     EntrySchemaViolated "ENTRY_SCHEMA_VIOLATED" InvalidArgument "InvalidArgument" Never;
-    /// An entry's client token was used before with other content.
+    /// An entry's client token was used before with other content. Give each event its own token.
     EntryTokenReused "ENTRY_TOKEN_REUSED" FailedPrecondition "InvalidArgument" Never;
-    /// An earlier entry with the same ordering key has failed permanently, so this one was not stored.
+    /// An earlier entry with the same ordering key has failed permanently, so this entry was not stored. Correct the
+    /// earlier entry, and send both again in order.
     EntryPredecessorFailed "ENTRY_PREDECESSOR_FAILED" FailedPrecondition "InvalidArgument" Never;
-    /// An entry's bus has an invalid account id.
+    /// The ARN of an entry's bus has an invalid account id. Correct the ARN. This reason is reserved, and no call
+    /// returns it at present.
     EntryAccountInvalid "ENTRY_ACCOUNT_INVALID" InvalidArgument "InvalidAccountIdException" Never;
-    /// The caller is not allowed to use the entry's source.
+    /// The entry's source is reserved, because it starts with `aws.` or `bascule.`. Use a source of your own, such as
+    /// `com.example.orders`.
     EntrySourceReserved "ENTRY_SOURCE_RESERVED" PermissionDenied "NotAuthorizedForSourceException" Never;
-    /// The caller is not allowed to use the entry's detail type.
+    /// The caller may not use the entry's detail type. Use a detail type of your own. This reason is reserved, and no
+    /// call returns it at present.
     EntryDetailTypeReserved "ENTRY_DETAIL_TYPE_RESERVED" PermissionDenied "NotAuthorizedForDetailTypeException" Never;
 
-    /// The caller could not be authenticated. The response gives no details.
+    /// The caller could not be authenticated, and the response gives no details. Check that the credentials are from
+    /// this cluster and have not been revoked.
     Unauthenticated "UNAUTHENTICATED" Unauthenticated "UnrecognizedClientException" Never;
-    /// The caller's session or certificate has expired.
+    /// The caller's session or certificate has expired. Get a new one.
     CredentialsExpired "CREDENTIALS_EXPIRED" Unauthenticated "ExpiredTokenException" Never;
-    /// No policy allows the action, or a policy denies it.
+    /// No policy allows the action, or a policy denies it. Find the deciding statement with `bascule authz explain`,
+    /// and ask the account's administrator for the permission.
     AccessDenied "ACCESS_DENIED" PermissionDenied "AccessDeniedException" Never;
 
-    /// The resource does not exist, or the caller is not allowed to see it.
+    /// The resource does not exist, or the caller may not see it. Check its name, its bus and your permissions.
     ResourceNotFound "RESOURCE_NOT_FOUND" NotFound "ResourceNotFoundException" Never;
-    /// The name is taken.
+    /// The name is taken. Choose another name, or update the existing resource.
     ResourceAlreadyExists "RESOURCE_ALREADY_EXISTS" AlreadyExists "ResourceAlreadyExistsException" Never;
-    /// Another resource depends on this one.
+    /// Another resource depends on this one. Delete or change that resource first.
     ResourceInUse "RESOURCE_IN_USE" FailedPrecondition "ValidationException" Never;
-    /// The bus has rules and cannot be deleted.
+    /// The bus cannot be deleted, because it has rules or archives. Delete those first.
     BusHasRules "BUS_HAS_RULES" FailedPrecondition "ValidationException" Never;
-    /// The rule has targets and cannot be deleted.
+    /// The rule cannot be deleted, because it has targets. Remove its targets first.
     RuleHasTargets "RULE_HAS_TARGETS" FailedPrecondition "ValidationException" Never;
-    /// The rule belongs to a service.
+    /// The rule belongs to a service. Change the rule through that service. This reason is reserved, and no call
+    /// returns it at present.
     ManagedRule "MANAGED_RULE" FailedPrecondition "ManagedRuleException" Never;
-    /// The resource's state does not allow the operation.
+    /// The resource's state does not allow the operation. Describe the resource to see its state.
     InvalidState "INVALID_STATE" FailedPrecondition "InvalidStateException" Never;
-    /// The replay's state does not allow the operation.
+    /// The state of a replay or a move task does not allow the operation. Check its state, and wait for it to finish or
+    /// cancel it.
     IllegalStatus "ILLEGAL_STATUS" FailedPrecondition "IllegalStatusException" Never;
-    /// The operation is disabled on this cluster.
+    /// The operation is turned off, for example because a webhook source is paused. Ask the resource's owner to turn it
+    /// on.
     OperationDisabled "OPERATION_DISABLED" FailedPrecondition "OperationDisabledException" Never;
-    /// The call needs a feature that some nodes may not support yet. Finish the upgrade first.
+    /// The call needs a feature that some nodes may not support yet. Finish the upgrade first. `bascule cluster upgrade
+    /// status` shows which nodes hold it up.
     FeatureNotReady "FEATURE_NOT_READY" FailedPrecondition "OperationDisabledException" Never;
-    /// The state that the call depends on kept changing while it was processed.
+    /// The permissions or other state that the call depends on kept changing during the call. Nothing was done, so try
+    /// again.
     ConcurrentModification "CONCURRENT_MODIFICATION" Aborted "ConcurrentModificationException" Later;
-    /// The receipt handle does not belong to this queue.
+    /// The receipt handle does not belong to this queue. Use a handle that this queue returned.
     ReceiptHandleInvalid "RECEIPT_HANDLE_INVALID" InvalidArgument "ReceiptHandleIsInvalid" Never;
-    /// The receipt handle is out of date: its message has been received again or no longer exists.
+    /// The message has been received again, or no longer exists. In a FIFO queue, a handle also expires when its
+    /// visibility timeout ends. Use a longer timeout, or extend it while you work.
     ReceiptHandleStale "RECEIPT_HANDLE_STALE" FailedPrecondition "MessageNotInflight" Never;
 
-    /// A quota of the account or bus is used up.
+    /// A quota or a fixed limit is reached, or a queue or an archive is full. The message names the limit. Delete what
+    /// you no longer need, or have the quota or size limit raised.
     LimitExceeded "LIMIT_EXCEEDED" ResourceExhausted "LimitExceededException" Never;
-    /// Too many messages of the queue are in flight.
+    /// Too many messages of the queue have been received but not deleted. Delete the messages that you have processed,
+    /// and try again.
     InFlightLimitExceeded "IN_FLIGHT_LIMIT_EXCEEDED" ResourceExhausted "OverLimit" Later;
-    /// The caller exceeded its rate limit.
+    /// The caller exceeded a rate limit, or its account has used up a share of the cluster. Wait, and send more slowly.
     Throttled "THROTTLED" ResourceExhausted "ThrottlingException" Later;
-    /// Free disk space is below the threshold; deleting and consuming still work.
+    /// A disk is nearly full. Deleting and consuming still work, so free some space and try again. `bascule cluster
+    /// status` names the node.
     StorageFull "STORAGE_FULL" ResourceExhausted "InternalException" Later;
 
-    /// The node is overloaded.
+    /// The node cannot keep up with its work. Try again with backoff, preferably on another node.
     Overloaded "OVERLOADED" Unavailable "ThrottlingException" Later;
-    /// The node is shutting down, or its disk hangs; use another node.
+    /// The node is shutting down, or its disk hangs. Try again on another node.
     Draining "DRAINING" Unavailable "InternalException" Later;
-    /// The group has no leader now, and the call was not proposed.
+    /// A Raft group has no leader, because an election is running or a majority of nodes cannot be reached. Nothing was
+    /// done, so try again. If the error persists, run `bascule cluster status`.
     NoLeader "NO_LEADER" Unavailable "InternalException" Later;
-    /// The node's view is too old, or has not reached the requested control index.
+    /// The node's copy of the configuration is too old, or has not reached the requested control index. The node may be
+    /// cut off from the majority. Try again, preferably on another node.
     StaleView "STALE_VIEW" Unavailable "InternalException" Later;
-    /// The key that the call needs cannot be used now.
+    /// An encryption key that the call needs cannot be used now. Check that the key is enabled and that its provider
+    /// can be reached, and try again.
     KeyUnavailable "KEY_UNAVAILABLE" Unavailable "InternalException" Later;
-    /// The call was not executed because the audit log is unavailable.
+    /// The call was not executed, because the node cannot write its audit log. Try again on another node, and tell the
+    /// operators.
     AuditUnavailable "AUDIT_UNAVAILABLE" Unavailable "InternalException" Later;
 
-    /// The call was proposed, and its outcome is not known.
+    /// The call may or may not have taken effect. Repeat a read, or repeat a change with the same `request_id`.
+    /// Repeating a put can duplicate its events, unless they have client tokens.
     OutcomeUnknown "OUTCOME_UNKNOWN" Unknown "InternalException" Unknown;
-    /// The deadline passed first; the outcome is not known.
+    /// The deadline passed, and the call may or may not have taken effect. Proceed as for `OUTCOME_UNKNOWN`, with a
+    /// longer deadline.
     DeadlineExceeded "DEADLINE_EXCEEDED" DeadlineExceeded "InternalException" Unknown;
-    /// The caller cancelled the call; the outcome is unknown.
+    /// The caller cancelled the call, which may or may not have taken effect. Clients do not retry it. If you still
+    /// need the call, proceed as for `OUTCOME_UNKNOWN`.
     Cancelled "CANCELLED" Cancelled "InternalException" Never;
-    /// An internal error. Use the request id to find the cause.
+    /// The call hit a bug in Bascule. Search the node's log for the request id to find the cause.
     Internal "INTERNAL" Internal "InternalException" Never;
 }
 
