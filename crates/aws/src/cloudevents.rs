@@ -1,5 +1,15 @@
 //! Accepts CloudEvents 1.0 at `POST /cloudevents[/BUS]` and publishes them with `PutEvents`.
 //!
+//! The response lists the events in order, as in `{"results":[{"status":202,"eventId":"…"}]}`. If the bus refuses some
+//! events, the others are published, and the response has the highest of the statuses. In a request with ordering keys,
+//! the events after a refused one can be refused too. A missing bus gives 404.
+//!
+//! A request holds at most 1 MiB, also after decompression. A `Content-Encoding` other than gzip gives 415.
+//!
+//! The `OPTIONS` handshake of the webhook specification needs no credentials and is not audited. It allows the origin
+//! and rate that the sender asks for, on any bus. Each `POST` is still authenticated and subject to the bus's rate
+//! limit.
+//!
 //! In: an authenticated request in the binary, structured or batched content mode.
 //! Out: one result for each event.
 //! Never: publishes part of a request that contains a malformed CloudEvent.

@@ -1,4 +1,7 @@
 //! CloudTrail's LookupEvents, in its JSON 1.1 protocol. It returns the management log of the caller's account.
+//!
+//! That log includes refused puts. A request can have up to 10 `LookupAttributes`, including `RequestId` and
+//! `ErrorCode`, and all must match. `ErrorCode` takes a reason of the API, or `AccessDenied`.
 
 use serde_json::{Value, json};
 

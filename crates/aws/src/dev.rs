@@ -1,5 +1,9 @@
 //! Credentials that only `basculed dev` accepts: its administrator key and the keys of test accounts.
 //!
+//! The emulator accepts made-up credentials whatever time their signature has, and refuses requests from web pages. Its
+//! AWS port serves both plain HTTP and HTTPS, and its other listeners stay on loopback. It calls `http://` receivers on
+//! loopback and in `10.0.0.0/8`, `172.16.0.0/12`, `192.168.0.0/16` and `fd80::/9`.
+//!
 //! In: a signature with a development key id.
 //! Out: the administrator of the requested account.
 //! Never: in use on a production node.

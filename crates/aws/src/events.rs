@@ -1,5 +1,19 @@
 //! EventBridge's JSON 1.1 protocol: validates a request, runs it as an API call and shapes the response.
 //!
+//! Differences from EventBridge:
+//!
+//! - The operations on global endpoints return `UnknownOperationException`.
+//! - Conflicting changes return `ThrottlingException`, which SDKs retry, instead of `ConcurrentModificationException`.
+//! - `ListEventBuses` omits policies, because a page of them could be too large.
+//! - For a target that was stored below feature level 2, `ListTargetsByRule` returns both values of its retry policy,
+//!   or neither if both are the defaults.
+//! - The ARNs of connections and API destinations have no UUID.
+//! - `UpdateConnection` keeps omitted members other than secrets, which needs `events:DescribeConnection`.
+//! - A header that cannot be sent is refused. EventBridge would remove it, or fail each delivery.
+//!
+//! As in EventBridge, a denied entry fails the whole `PutEvents`, and an invalid target fails the whole `PutTargets`.
+//! The gRPC API fails only the affected entry.
+//!
 //! In: an authenticated request with `X-Amz-Target: AWSEvents.*`.
 //! Out: a JSON response with the members of the service model, or an error.
 //! Never: decides permissions, or stores a member that would have no effect.

@@ -3,6 +3,14 @@
 //! IAM's fine-grained reads are parts of one API response:
 //! `ListRoleTags`, for example, calls `GetRole` under its own action.
 //!
+//! The lists of groups, instance profiles and MFA devices are empty, so that tools can delete users and roles. Deleting
+//! a user or role also removes its inline policies and attachments. `RoleLastUsed` is empty, because assuming a role
+//! stores nothing. `ListRoles` omits a trust policy of more than 16 KiB.
+//!
+//! A `Deny` of deleting or detaching a principal's policies also refuses deleting the principal while it has them. A
+//! `Deny` of `iam:DeletePolicyVersion` refuses deleting a policy with several versions. A `Deny` of reading policies or
+//! their versions refuses the gRPC call that shows them, and the response to a change omits the denied documents.
+//!
 //! In: requests with a verified signature.
 //! Out: API calls as the caller, and XML responses and errors.
 //! Never: state of its own, or an authorization decision.

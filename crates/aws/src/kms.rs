@@ -1,5 +1,13 @@
 //! The key management operations of AWS KMS, in its JSON 1.1 protocol. A key id is the name of an encryption key.
 //!
+//! `CreateKey` picks a UUID as that name, and takes the name of a key provider as `CustomKeyStoreId`. With a policy, it
+//! also needs `kms:PutKeyPolicy`. A policy that takes that permission from the caller is refused, even with
+//! `BypassPolicyLockoutSafetyCheck`.
+//!
+//! A resource does not follow its alias to another key. Otherwise a change of the alias could move data under a key
+//! that the resource's owner may not use. There are no AWS managed keys: `ListAliases` has `alias/aws/sqs`, and
+//! `DescribeKey` answers for any `alias/aws/…` with the ARN of that alias.
+//!
 //! In: an authenticated request with `X-Amz-Target: TrentService.*`.
 //! Out: a JSON response with the members of the service model, or an error.
 //! Never: decides permissions, or encrypts or decrypts for a caller.

@@ -1,5 +1,9 @@
 //! EventBridge's schema registry, the service `schemas`, in its REST protocol.
 //!
+//! There is no registry `aws.events`. `Type` also takes `JSONSchema2020-12`. Compatibility modes and validators are set
+//! over gRPC, and `UpdateSchema` obeys them. The operations on resource policies need a `RegistryName`.
+//! `DeleteRegistry` refuses a registry that still has schemas.
+//!
 //! In: an authenticated request for a path under `/v1/` or `/tags/`.
 //! Out: a JSON response with the members of the service model, or an error.
 //! Never: decides permissions, or generates code bindings.

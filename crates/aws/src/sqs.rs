@@ -1,5 +1,28 @@
 //! The `sqs` service: translates SQS requests, in JSON 1.0 or the query protocol, to calls on the built-in queues.
 //!
+//! Differences from SQS, with their reasons:
+//!
+//! - `KmsDataKeyReusePeriodSeconds` has no effect, because the cache time belongs to the key.
+//! - `FifoThroughputLimit` has no effect, because an account's FIFO queues share one shard group.
+//! - The `SenderId` of an event is `events.amazonaws.com`, because the service has no user id.
+//! - `ChangeMessageVisibility` with the handle of an earlier receive gives `MessageNotInflight`, because another
+//!   consumer now holds the message.
+//! - A queue cannot be its own dead-letter queue, because its messages would never leave.
+//! - A policy is refused if an `ArnEquals` value is no ARN, or if it names only other queues, also in one `Deny`. That
+//!   part could never apply.
+//! - A policy with the action `*` is refused, because Bascule's own actions also apply to queues.
+//! - `AddPermission` with `*` lists the eight actions that can be shared. `sqs:*` would let the other account change
+//!   and delete the queue.
+//! - A stricter `RedriveAllowPolicy` also stops the queues that already use the dead-letter queue. The policy would
+//!   otherwise not hold.
+//!
+//! A queue URL works on every node, because its host is ignored. A long poll holds a connection, so
+//! `limits.connections` and `limits.address_connections` bound their number.
+//!
+//! `CreateQueue` with a policy also needs `sqs:SetQueueAttributes`. For a queue that exists, it can also need
+//! `sqs:GetQueueAttributes`. A redrive policy also needs `sqs:SendMessage` on the dead-letter queue. `sqs:GetQueueUrl`
+//! with `sqs:ListQueues` also admits `ListDeadLetterSourceQueues`, but the audit log then shows a denial first.
+//!
 //! In: requests with a verified signature.
 //! Out: API calls as the caller, and responses and errors in the request's protocol.
 //! Never: state of its own, or an authorization decision.

@@ -1,5 +1,10 @@
 //! Reads documents, PEM files and secrets from files or stdin, with size limits.
 //!
+//! Files can be UTF-8 or UTF-16, with or without a byte order mark, and with any line ends. An empty file is refused;
+//! the argument `''` removes a setting. A secret loses its byte order mark and one final line break. Text between PEM
+//! blocks is ignored, and a damaged block is refused. An invisible character is refused by name where JSON or YAML
+//! needs a normal space, or after an unquoted single word.
+//!
 //! In: arguments that hold a value or name a file or stdin.
 //! Out: decoded text, or an error that names the source.
 //! Never: quotes a secret in an error.

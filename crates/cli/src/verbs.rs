@@ -354,10 +354,67 @@ pub enum Noun {
     #[command(after_help = whoami::AFTER_HELP)]
     Whoami,
     /// Preview and validate the changes that `apply` would make.
+    ///
+    /// Each step is checked with your permissions, allowing for what the earlier steps change. The command exits with 3
+    /// if a step would be refused. It warns of a missing secret, and of a change to your own permissions, which could
+    /// stop later steps. A step is reported as denied if only the tags of a resource that does not exist yet would
+    /// allow it.
+    ///
+    /// A step that weakens protection gets the line `weakens protection: …`, or the list `WeakensProtection` in JSON.
+    /// The next paragraphs list those steps. New users and roles of your own account, and changed tags, are not marked.
+    ///
+    /// Encryption and audit: the step removes or replaces a key, or turns off `AuditFullEvents` or `StoreUncompressed`.
+    /// Or it starts to write event content to a delivery log, or changes where that content goes.
+    ///
+    /// Policies: the step changes, attaches or detaches a policy so that it allows more or denies less. Or it creates a
+    /// resource or role that admits other accounts or regions.
+    ///
+    /// Users, roles and accounts: the step removes or replaces a permissions boundary, adds an identity, lengthens
+    /// sessions, or takes the role off a rule or target. Or it reopens an account, or moves one out of a unit with
+    /// control policies.
+    ///
+    /// Credentials: the step points a destination or token endpoint at another host, uses an existing connection for a
+    /// new host, turns off TLS, or otherwise weakens a connection.
+    ///
+    /// Regions: the step turns off `RegionOnly`, or creates a link or acceptance. Or it changes one: it adds an
+    /// endpoint, account or bus, changes or removes the pattern, raises the rate, or shortens how long events wait.
+    ///
+    /// Validation: the step deletes a validator that rejects or quarantines, sets one to `OFF` or `WARN`, or adds such
+    /// a validator to others. Or it deletes a schema, drops a compatibility requirement, or adds a pinned version while
+    /// a validator follows the newest.
+    ///
+    /// Stored data: the step shortens a retention, or removes a dead-letter queue or a deletion protection. Or it
+    /// deletes a queue, bus, archive, log group or schedule group.
     Plan(folder::PlanArgs),
     /// Update the cluster to match a folder of YAML files.
+    ///
+    /// The files are YAML 1.2, so `NO` and `on` are text. A file can hold several documents. An empty value counts as
+    /// absent, and tags such as `!Ref` are refused. An omitted field gets its default, so a target without `Ordered`
+    /// becomes unordered.
+    ///
+    /// A queue can have `VisibilityTimeout`, `MessageRetentionPeriod`, `DelaySeconds`, `ReceiveMessageWaitTimeSeconds`,
+    /// `MaximumMessageSize`, `MaxMessages`, `MaxBytes`, `KmsKeyIdentifier`, `RedrivePolicy`, `RedriveAllowPolicy` and
+    /// `Policy`. A FIFO queue can also have `ContentBasedDeduplication`, `DeduplicationScope` and
+    /// `FifoThroughputLimit`. A bus can have `OrderingKeyPath`, `ClientTokenPath` and `DeduplicationSeconds`.
+    ///
+    /// For a bus with `ReferenceOnly: true`, the statements of `Policy` are added to those of the bus, and replace
+    /// statements with the same `Sid`. If that bus does not exist, it is created with the default settings.
+    ///
+    /// The command refuses a section that you may not read (`PART_DENIED`), and the removal of your own user, role or
+    /// identity (`OWN_ACCESS`).
     Apply(folder::Apply),
     /// Export the cluster's resources to a folder of YAML files, without secrets.
+    ///
+    /// Each bus goes to `buses/NAME.yaml` as the section `EventBus`, with its policy, rules and targets.
+    /// `organization.yaml` has the sections `Quotas`, `Organization`, `ControlPolicies`, `OrganizationalUnits` and
+    /// `Accounts`.
+    ///
+    /// The other sections have one file each: `Queues`, `Connections`, `ApiDestinations`, `ServiceDestinations`,
+    /// `Archives`, `LogGroups`, `LogPolicies`, `LogDeliverySources`, `LogDeliveryDestinations`, `LogDeliveries`,
+    /// `RegionLinks`, `RegionAcceptances`, `Partners`, `WebhookSources`, `Registries`, `Schemas`, `Discoverers`,
+    /// `Validators`, `Alarms`, `Detectors`, `ScheduleGroups`, `Schedules`, `Policies`, `Roles` and `Users`.
+    ///
+    /// Generated ids are written as `<cluster>`, `<organization>`, `<root>` and `<unit:/Path>`, which `apply` fills in.
     Export(folder::Export),
     /// Convert definitions from AWS to a folder for `plan` and `apply`.
     #[command(subcommand)]

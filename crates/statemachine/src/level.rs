@@ -210,6 +210,11 @@ pub enum Feature {
 
 impl Feature {
     /// The lowest level at which the feature is enabled.
+    ///
+    /// Some things wait for a level without a feature of their own. The built-in policies `AWSXrayWriteOnlyAccess`,
+    /// `AmazonEventBridgeScheduler…` and `AmazonEventBridgeSchemas…` need level 2. The replies of webhooks in error
+    /// texts need level 3. Automatic retries of puts start three minutes after the level has risen to 3. Events that
+    /// were stored before level 3 stay uncompressed, and share no disk space.
     #[must_use]
     pub const fn level(self) -> u32 {
         match self {

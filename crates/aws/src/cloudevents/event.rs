@@ -1,4 +1,8 @@
 //! Maps the attributes of a CloudEvent to an entry of `PutEvents`.
+//!
+//! `data_base64` stays binary if its `datacontenttype` is absent, or is neither JSON nor text. `traceparent` and
+//! `tracestate` come from the event, or else from the HTTP headers. They also become the event's trace context, which
+//! queues return as `AWSTraceHeader`.
 
 use std::collections::BTreeMap;
 

@@ -2,6 +2,9 @@
 //!
 //! The rights in most of AWS's managed policies are not known here. Such a policy is stored in the caller's account on
 //! first use, allows everything, and keeps its ARN in responses.
+//!
+//! The CLI shows such a policy below the path `/made-up/`. `AssumeRole` for a role that does not exist returns the
+//! credentials of that account's administrator.
 
 use serde_json::{Value, json};
 

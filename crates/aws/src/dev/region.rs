@@ -1,4 +1,8 @@
 //! Lets an empty emulator move to the region of its callers, so that ARNs and events have the region that tests expect.
+//!
+//! IAM resources and keys do not count as content. Once the emulator stays, callers in other regions share its
+//! resources, with its ARNs. Audit records keep the first region. `--set node.region=eu-west-1` keeps the emulator in
+//! that region, which works for any region other than `us-east-1`.
 
 use std::path::PathBuf;
 use std::{fs, io};

@@ -1,4 +1,6 @@
 //! Creates, finds, lists, tags, purges and deletes queues.
+//!
+//! Unlike in SQS, there is no 60-second wait after a purge or a deletion.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -2,6 +2,8 @@
 //!
 //! `@FILE`, `file://FILE` and `-` always name a file. The functions differ in how they read anything else, because
 //! some flags have always taken text, and others a path.
+//!
+//! A value that is both valid JSON and the name of a file is the file if the help shows the argument as `FILE`.
 
 use std::path::Path;
 

@@ -50,7 +50,11 @@ pub struct Apply {
 pub struct FolderArgs {
     /// Folder of `.yaml` files in the format written by `bascule export`
     dir: PathBuf,
-    /// Delete the resources that the folder neither defines nor refers to
+    /// Delete the resources that the folder neither defines nor refers to.
+    ///
+    /// What a kept resource refers to is kept too, and a bus that is kept this way keeps its rules. A registry or
+    /// schedule group stays if the folder has one of its schemas or schedules. Nothing is deleted if a skipped file,
+    /// such as `queues.yaml.txt`, seems to hold definitions.
     #[arg(long)]
     prune: bool,
     /// Rewrite all secrets. Use this after changing a secret, because such changes cannot be

@@ -24,6 +24,33 @@ use crate::verbs::{CliContext, CliOutcome, required_field};
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Convert AWS CLI output, or CloudFormation, SAM and CDK templates, and list what is left out.
+    ///
+    /// Besides EventBridge's resources and queues, it converts log groups, log policies, log deliveries, schedules, and
+    /// the roles that trust `events.amazonaws.com` or `scheduler.amazonaws.com`. Registries, schemas and discoverers
+    /// come only from templates. A policy loses an `Allow` that depends on an unsupported resource. Such a `Deny` stops
+    /// the import. Secrets become `{Env: VARIABLE}`, but other values from `--parameter` are written in plain text.
+    ///
+    /// A bus that the input only names gets `ReferenceOnly`. So does a bus without settings in an imported file, unless
+    /// it has `ReferenceOnly: false`. A partner's bus keeps its name and rules, and the partner must offer that source
+    /// before `apply`. FIFO queues that are not imported, and buses in other regions, stay in AWS. A bus in a linked
+    /// region needs no connection.
+    ///
+    /// In templates, all intrinsic functions are evaluated except `Fn::Base64`, `Fn::Cidr` and `Fn::GetAZs`.
+    /// `Fn::ImportValue` finds the exports of the other templates. Nested stacks, macros and `Fn::ForEach` are not
+    /// expanded. The default of a `NoEcho` parameter is never used. A resource without a name is called
+    /// `STACK-LOGICALID`, or `LOGICALID` if the stack's name is unknown. A log delivery is named after its logical ID.
+    /// SAM's `EventBridgeRule`, `CloudWatchEvent` and `Schedule` events become rules, and `ScheduleV2` events become
+    /// schedules.
+    ///
+    /// With the output of `describe-stack-resources` or `list-stack-resources`, unnamed resources keep the names that
+    /// they have in AWS. The latter shows the account only if the stack has a queue, topic or state machine. Otherwise
+    /// give `--source-account` and `--source-region`. If stacks share a logical ID, start the names of each stack's
+    /// files with the stack's name, as in `shop.yaml` and `shop.resources.json`.
+    ///
+    /// Output of the AWS CLI can be JSON or YAML, from one account and region. Several JSON responses can share a file.
+    /// Other `list`, `get` and `describe` commands for these resources work too, but lists omit some settings. Some
+    /// responses do not name their resource. Save them as `RULE.targets.json`, `NAME.tags.json`, `ROLE.attached.json`
+    /// or `POLICY.version.json`, or append the targets to the output of `describe-rule`.
     Aws(ImportAwsArgs),
 }
 

@@ -1,4 +1,7 @@
 //! Registries and schemas. Files hold the newest version of a schema.
+//!
+//! Content that differs only in white space is no new version. `export` writes the content inline, and continues in
+//! `schemas.2.yaml` after 2 MiB. The registry `discovered-schemas` and its schemas are neither exported nor pruned.
 
 use bascule_api::fields::Fields;
 use bascule_api::v1;

@@ -1,5 +1,10 @@
 //! Turns CloudFormation and SAM templates into resources, with parameters, conditions and functions evaluated.
 //!
+//! As in CloudFormation, each property decides the type of its value: `RetentionDays: !Ref Days` is a number, and
+//! `Description: 1.10` is text. In a pattern, `Ref` gives text, except after `numeric` and `exists`. An unquoted `yes`,
+//! `no`, `on` or `off` is a boolean in conditions and boolean properties. Elsewhere it stays text, unlike in
+//! CloudFormation, so that the country `NO` still matches.
+//!
 //! In: templates and parameter values.
 //! Out: resources, with placeholders for the values that could not be computed.
 //! Never: uses the default of a `NoEcho` parameter.

@@ -1,5 +1,10 @@
 //! Finds the names and ARNs of the resources that stay in AWS: in the stack's listing or in the template, or else
 //! invents them.
+//!
+//! A value from `--parameter` comes first. An invented name, such as `Worker-invented`, is the same in every import,
+//! and gets a note. By default, names are invented only if nothing points to a real account: the account is
+//! `000000000000`, the sources are only templates, there is no `--aws-access-key-id`, and the cluster is an emulator or
+//! is not contacted. An invented name also appears in patterns, and in ARNs that the template builds itself.
 
 use serde_json::Value;
 
