@@ -2,6 +2,9 @@
 //!
 //! The node keeps nothing for a login in progress. The browser has a random seed in a cookie, from which the state, the
 //! nonce and the code verifier derive.
+//!
+//! The session lasts as long as the role allows, and is named after the claim `email`, or else `sub`. The client secret
+//! is sent with HTTP basic authentication, or in the body if the provider accepts only that.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

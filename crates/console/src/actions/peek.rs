@@ -1,4 +1,8 @@
 //! Shows some messages of a queue. The API cannot read without receiving, so they are received and returned unread.
+//!
+//! The receive is not counted, so no message gets closer to a dead-letter queue. A message that has already used up its
+//! receives is moved there, as by any receive. If the node fails before it returns the messages, they count as
+//! received.
 
 use futures_util::future::join_all;
 use maud::{Markup, html};

@@ -1,4 +1,7 @@
 //! Looks for what needs attention, and keeps track of what it could not look at.
+//!
+//! It checks the first 20 buses and the first 20 groups of schedules. The number of stuck runs is the account's backlog
+//! less that of its buses. So it is approximate, is missing with more than 20 buses, and names no schedule.
 
 use futures_util::future::join_all;
 use maud::{Markup, html};

@@ -3,6 +3,11 @@
 //! In: the progress of test syncs, of the Raft log and of apply.
 //! Out: the node's readiness, for `/readyz`, its peers and the metrics; the suspension of its listeners.
 //! Never: waits for a disk or a runtime. It has a thread of its own, because a hang can block all others.
+//!
+//! If no other node can serve, the node serves what it can. It refuses calls only if the disk of the data folder, the
+//! Raft log, the tables or the audit logs hangs. Other hanging disks only make it unready. A slow write of the Raft
+//! log, the audit logs or apply is tolerated for 12 s while the disks answer. Apply gets five times as long while it
+//! computes, because a busy machine slows that down. Time in which the process was paused does not count.
 
 mod detector;
 mod probes;

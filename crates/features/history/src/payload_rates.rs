@@ -1,5 +1,8 @@
 //! Decides which events keep their payload in the history. Writing all would be most of what the history costs a busy
 //! cluster.
+//!
+//! The leader of an event's shard group comes first. So with the default rate, three nodes together keep all content up
+//! to 1,500 events a second, with fewer copies above 500.
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,8 @@
 //! Turns arrivals and attempts into spans, by OpenTelemetry's conventions for messaging.
 //!
 //! A span names resources and ids. It has nothing of the event's content, and no text from a target.
+//!
+//! The conventions are those of version 1.44.0. Times have a resolution of one millisecond.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! What each reason means, and what to do about it. The table in docs/operate/history.md is generated from this.
+//! What each reason means, and what to do about it. `docs/reference/event-reasons.md` is generated from this.
 
 use bascule_api::v1::{Diagnosis, DiagnosisReason as Reason, EventOutcome};
 
@@ -253,7 +253,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     (
         Reason::DeadLetterDropped,
         "The delivery failed, and the bus had no room for another dead letter.",
-        "The event is lost unless an archive has it. Finish the upgrade: from feature level 3 on, a bus keeps all.",
+        "The event is lost unless an archive has it. Finish the upgrade: a bus then keeps all dead letters.",
     ),
     (
         Reason::Undecryptable,

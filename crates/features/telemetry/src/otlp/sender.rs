@@ -1,4 +1,7 @@
 //! The task of one signal: sends its batches one after another, retries them, and reports failures.
+//!
+//! It retries what OTLP defines as temporary: a failed connection, a timeout, the HTTP statuses 429, 502, 503 and 504,
+//! and the matching gRPC codes. Queues are in memory, so a crash loses them.
 
 use std::sync::Arc;
 use std::time::Duration;
