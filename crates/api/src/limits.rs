@@ -1,6 +1,6 @@
 //! The limits of the API and the client. Each name ends with its unit.
 
-/// Maximum size of a request or response.
+/// Maximum size of a gRPC request or response.
 pub const MESSAGE_MAX_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum number of field violations, and separately of quota violations, in one status.
 pub const VIOLATIONS_MAX_COUNT: usize = 10;
@@ -63,7 +63,7 @@ pub const PUBLISHER_PENDING_MAX_BYTES: usize = 32 * 1024 * 1024;
 pub const ATTEMPTS_MAX_COUNT: u32 = 4;
 /// How many more rounds a put gets once an attempt has had an unknown outcome. Their pauses outlast an election.
 pub const RESOLVE_ROUNDS_COUNT: u32 = 3;
-/// For how long after its start the cluster knows what an attempt of a put has stored.
+/// How long after the start of a put's attempt a client can still learn what the attempt stored.
 pub const RESOLVE_MAX_MS: u64 = 90_000;
 /// How long a put that could go to another region tries to learn that.
 pub const REGION_RESOLVE_MAX_MS: u64 = 2_000;

@@ -7,9 +7,10 @@ use bascule_targets::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 pub const WINDOW_LIMIT_EVENTS: usize = 4_096;
 /// No more events are loaded while the window has this many pending deliveries.
 pub const WINDOW_LIMIT_DELIVERIES: usize = 65_536;
-/// A dispatcher is behind, which slows puts down, when more than this many events wait to be loaded.
+/// Delivery is behind when more events than this wait to be loaded in a shard group. The node then refuses puts as
+/// overload.
 pub const UNREAD_LIMIT_EVENTS: u64 = 4_096;
-/// It is behind only once that has lasted this long, by when slow lanes no longer hold it up.
+/// How long that many events must wait before delivery counts as behind. By then, slow lanes no longer hold it up.
 pub const UNREAD_LIMIT_MS: u64 = 2 * LANE_BEHIND_LIMIT_MS;
 /// A lane is detached when it lags by more than this many events.
 pub const LANE_BEHIND_LIMIT_EVENTS: usize = 1_000;
@@ -101,7 +102,8 @@ pub const RATES_LIMIT_TARGETS: usize = 65_536;
 pub const LOADING_LIMIT_ATTEMPTS: usize = 32;
 /// Maximum payload bytes in memory for attempts in flight, counting encrypted and decrypted copies.
 pub const PAYLOADS_LIMIT_BYTES: usize = 128 * 1_048_576;
-/// Maximum of those bytes for one target. Each link has the same amount, which does not count towards the total.
+/// Maximum memory for the events in flight to one target, or over one link. Each event counts twice, encrypted and
+/// decrypted. The memory of links does not count towards the node's total.
 pub const TARGET_PAYLOADS_LIMIT_BYTES: usize = PAYLOADS_LIMIT_BYTES / 4;
 /// Time that attempts in flight get to finish when the dispatcher stops.
 pub const STOP_LIMIT_MS: u64 = 7_000;

@@ -34,7 +34,7 @@ pub const DRAIN_JITTER_PART: u64 = 10;
 pub const DRAIN_GRACE_MS: u64 = 65_000;
 /// Server-side timeout for receiving a request that has no deadline.
 pub const ARRIVAL_LIMIT_MS: u64 = 65_000;
-/// Maximum concurrent calls per connection.
+/// Maximum concurrent gRPC calls per connection.
 pub const CONNECTION_LIMIT_STREAMS: u32 = 128;
 /// Maximum streams that a client may reset before they are accepted. Exceeding it closes the connection
 /// (CVE-2023-44487).
@@ -76,19 +76,19 @@ pub const ARCHIVE_FETCHES_LIMIT_COUNT: usize = 32;
 pub const BUSY_RETRY_MS: u64 = 250;
 /// The longest that an overloaded node asks a put to wait.
 pub const OVERLOAD_RETRY_LIMIT_MS: u64 = 5_000;
-/// When puts take longer than this, a node admits fewer at a time.
+/// When puts take longer than this, a node admits fewer at a time, and refuses the rest as overload.
 pub const PUT_TARGET_MS: u64 = 500;
-/// The most that a node admits at a time.
+/// Maximum size of the puts in progress on a node. Further puts are refused as overload.
 pub const OPEN_PUTS_MAX_BYTES: usize = 32 * 1_048_576;
-/// It always admits this much, which fills two log entries.
+/// Size of the puts in progress that a node admits however slow it is. This fills two log entries.
 pub const OPEN_PUTS_MIN_BYTES: usize = 2 * 1_048_576;
-/// A put counts as this much besides its content, for the work that each call needs.
+/// What each put adds to the size of the puts in progress, besides its content.
 pub const PUT_CALL_COST_BYTES: usize = 4_096;
-/// What each account may still put on a node whose storage or delivery is behind.
+/// What each account may still put on a node that is overloaded because its storage or delivery is behind.
 pub const LAGGING_ACCOUNT_KIB_PER_SECOND: u32 = 256;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
 pub const FULL_RETRY_MS: u64 = 5_000;
-/// Maximum streaming calls per connection. Lower than the limit for all calls.
+/// Maximum subscriptions and other streaming calls per connection. Lower than the limit for all calls.
 pub const CONNECTION_LIMIT_SUBSCRIPTIONS: usize = 64;
 /// Maximum streaming calls per node.
 pub const NODE_LIMIT_SUBSCRIPTIONS: usize = 1_024;
@@ -110,7 +110,7 @@ pub const ANONYMOUS_CONNECTIONS_PART: usize = 4;
 pub const ANONYMOUS_MIN_CONNECTIONS: usize = 16;
 /// Interval between checks for streams whose client has stopped reading.
 pub const STALL_CHECK_INTERVAL_MS: u64 = 1_000;
-/// A stream that is not polled for this long is stalled: its client's flow-control window is full.
+/// A client that reads nothing from a stream for this long is disconnected.
 pub const STALLED_LIMIT_MS: u64 = 300_000;
 /// The stall timeout during shutdown.
 pub const STALLED_DRAINING_LIMIT_MS: u64 = 3_000;

@@ -18,7 +18,8 @@ pub const WRAPPED_LIMIT_BYTES: usize = 8 * 1024;
 pub const ROOT_KEYS_LIMIT_KEYS: usize = 1_024;
 /// Maximum size of the `keys` file: a header, two wrapped keys, and one more for each root key.
 pub const NODE_KEYS_LIMIT_BYTES: usize = 64 + 2 * WRAPPED_LIMIT_BYTES + 256 * ROOT_KEYS_LIMIT_KEYS;
-/// Maximum size of a session token. Its text form is a third larger and must fit in 16 KiB of headers.
+/// Maximum size of a session token, which holds the session's policy and tags. Its text form is a third larger and must
+/// fit in 16 KiB of headers.
 pub const SESSION_TOKEN_LIMIT_BYTES: usize = 6 * 1024;
 
 // The counter must fit in the 32 bits that a row's header has for it.

@@ -26,9 +26,9 @@ pub const NODE_NAMES_LIMIT_COUNT: usize = 16;
 pub const DESCRIPTION_LIMIT_CHARS: usize = 512;
 /// Maximum length of an ARN.
 pub const ARN_LIMIT_CHARS: usize = 1_600;
-/// Hard limit on an event pattern's length; [`Quotas::pattern_chars`] is the adjustable limit.
+/// Maximum length of an archive's pattern, and upper bound of the quota on the length of a rule's pattern.
 pub const PATTERN_LIMIT_CHARS: usize = 4_096;
-/// Maximum tags per bus or rule.
+/// Maximum tags per resource.
 pub const TAGS_LIMIT_COUNT: usize = 50;
 /// Maximum length of a tag's key.
 pub const TAG_KEY_LIMIT_CHARS: usize = 128;
@@ -36,7 +36,7 @@ pub const TAG_KEY_LIMIT_CHARS: usize = 128;
 pub const TAG_VALUE_LIMIT_CHARS: usize = 256;
 /// Upper bound of the targets-per-rule quota, since each matched event visits every target.
 pub const RULE_TARGETS_LIMIT_COUNT: u32 = 100;
-/// Upper bound of a quota, since each resource uses memory on every node.
+/// Upper bound of the quotas on buses, rules, queues, connections and destinations. Each uses memory on every node.
 pub const QUOTA_LIMIT_COUNT: u32 = 1_000_000;
 /// Upper bound of a redrive policy's receive count.
 pub const RECEIVES_LIMIT_COUNT: u32 = 1_000;
@@ -48,11 +48,11 @@ pub const QUEUE_LIMIT_BYTES: u64 = 1 << 50;
 pub const SCHEDULE_LIMIT_CHARS: usize = 256;
 /// Maximum length of a key's identifier.
 pub const KEY_IDENTIFIER_LIMIT_CHARS: usize = 2_048;
-/// Maximum length of a constant input or of an input template.
+/// Maximum length of a target's constant input or input template.
 pub const INPUT_LIMIT_CHARS: usize = 8_192;
 /// Maximum length of an input path.
 pub const INPUT_PATH_LIMIT_CHARS: usize = 256;
-/// Maximum paths in an input transformer.
+/// Maximum variables (input paths) in a target's input transformer.
 pub const INPUT_PATHS_LIMIT_PATHS: usize = 100;
 /// Maximum number of HTTP parameters of each type on a target or connection.
 pub const HTTP_PARAMETERS_LIMIT_PARAMETERS: usize = 100;
@@ -82,7 +82,7 @@ pub const EVENT_AGE_MIN_SECONDS: u32 = 60;
 /// Upper bound of a retry policy's maximum event age.
 pub const EVENT_AGE_LIMIT_SECONDS: u32 = 86_400;
 
-/// Maximum entries in a PutEvents call.
+/// Maximum events in one `PutEvents` call.
 pub const PUT_EVENTS_LIMIT_ENTRIES: usize = 10;
 /// The total entry size of a PutEvents call, by EventBridge's formula, must be below this.
 pub const PUT_EVENTS_LIMIT_BYTES: usize = 1_048_576;
@@ -102,15 +102,15 @@ pub const TRACESTATE_LIMIT_MEMBERS: usize = 32;
 /// Maximum entries in a PutTargets or RemoveTargets call.
 pub const TARGETS_CALL_LIMIT_ENTRIES: usize = 10;
 
-/// Maximum visibility timeout.
+/// Maximum visibility timeout of a queue's message.
 pub const VISIBILITY_LIMIT_SECONDS: u32 = 43_200;
-/// Default visibility timeout.
+/// Default visibility timeout of a queue's message.
 pub const VISIBILITY_DEFAULT_SECONDS: u32 = 30;
-/// Minimum message retention period.
+/// Minimum time for which a queue keeps a message.
 pub const RETENTION_MIN_SECONDS: u32 = 60;
-/// Maximum message retention period.
+/// Maximum time for which a queue keeps a message.
 pub const RETENTION_LIMIT_SECONDS: u32 = 1_209_600;
-/// Default message retention period.
+/// Default time for which a queue keeps a message.
 pub const RETENTION_DEFAULT_SECONDS: u32 = 345_600;
 
 /// Maximum length of a role's or user's name (`reference_iam-quotas`).
@@ -149,7 +149,7 @@ pub const ALARM_BAND_DEFAULT_SPREADS: u32 = 4;
 pub const ALARM_HISTORY_DEFAULT_PERIODS: u32 = 30;
 /// Maximum archives per account.
 pub const ACCOUNT_ARCHIVES_LIMIT_COUNT: u32 = 100;
-/// Log groups per account.
+/// Maximum log groups per account. A log group can have any size.
 pub const ACCOUNT_LOG_GROUPS_LIMIT_COUNT: u32 = 2_000;
 /// Maximum managed policies per account (`reference_iam-quotas`).
 pub const ACCOUNT_POLICIES_LIMIT_COUNT: u32 = 1_500;
@@ -180,24 +180,24 @@ pub const ROLE_INLINE_LIMIT_CHARS: usize = 10_240;
 pub const USER_INLINE_LIMIT_CHARS: usize = 2_048;
 /// Maximum length of a service or resource control policy, including whitespace (`orgs_reference_limits`).
 pub const CONTROL_LIMIT_CHARS: usize = 5_120;
-/// Maximum length of a bus's or queue's policy, including whitespace (`eb-quota`).
+/// Maximum length of a bus's or queue's policy, or of a log policy, including whitespace (`eb-quota`).
 pub const RESOURCE_POLICY_LIMIT_CHARS: usize = 10_240;
 /// Maximum size of a generic resource's encoded definition.
 pub const RESOURCE_SPEC_LIMIT_BYTES: usize = 262_144;
 
-/// Schedule groups per account.
+/// Maximum schedule groups per account.
 pub const ACCOUNT_SCHEDULE_GROUPS_LIMIT_COUNT: u32 = 500;
-/// Schedules per account.
+/// Maximum schedules per account.
 pub const ACCOUNT_SCHEDULES_LIMIT_COUNT: u32 = 2_000_000;
-/// The stored bytes of all schedules of an account. Every node keeps them in memory.
+/// Maximum size of the settings and inputs of all schedules of an account. Every node keeps them in memory.
 pub const ACCOUNT_SCHEDULES_LIMIT_BYTES: u64 = 1 << 30;
-/// The input of a schedule.
+/// Maximum size of a schedule's input. A universal target can have half as much.
 pub const SCHEDULE_INPUT_LIMIT_BYTES: usize = 256_000;
-/// The stored bytes of one schedule.
+/// Maximum stored size of one schedule.
 pub const SCHEDULE_LIMIT_BYTES: u64 = 270_000;
-/// Maximum versions of one generic resource.
+/// Maximum versions of one schema, or of another generic resource.
 pub const RESOURCE_VERSIONS_LIMIT_COUNT: u32 = 100;
-/// Maximum size of all versions of an account's generic resources. Every node holds them in memory.
+/// Maximum size of all versions of an account's schemas and other generic resources. Every node holds them in memory.
 pub const ACCOUNT_VERSIONS_LIMIT_BYTES: u64 = 32 << 20;
 /// Maximum schema registries per account.
 pub const ACCOUNT_REGISTRIES_LIMIT_COUNT: u32 = 20;
@@ -302,7 +302,7 @@ pub const MESSAGE_DELAY_LIMIT_SECONDS: u32 = 900;
 pub const CALL_TIMEOUT_MIN_MS: u32 = 100;
 /// Longest timeout of a call to a target.
 pub const CALL_TIMEOUT_LIMIT_MS: u32 = 60_000;
-/// Most calls to one target that a node can be set to have open.
+/// Upper bound of a target's concurrent calls on each node.
 pub const CONCURRENT_LIMIT_CALLS: u32 = 128;
 /// Longest `MessageGroupId` of a target, as in EventBridge.
 pub const MESSAGE_GROUP_LIMIT_CHARS: usize = 100;

@@ -2,6 +2,17 @@
 //!
 //! Half of the capacity is reserved for the accounts in equal parts, and any account may use the other half. So a single
 //! account can use everything. With more accounts than reserved units, only the management account is sure of its unit.
+//!
+//! The comment of `DescribeQuotaUsage` lists the shared capacities. Others are kept fair without a share:
+//!
+//! - Accounts take turns at short work: changes of settings, simulations, analyses, look-ups and searches, counts,
+//!   steps of replays, calls to key providers, schedules, move tasks, alarms, detectors, writes that go to another
+//!   node, and the writing of logs and discovered schemas.
+//! - A full cache drops an entry of the account that has the most. This holds for clients of targets, tokens, files of
+//!   log targets and the keys of issuers.
+//! - Of open HTTP connections and series of metrics, an account gets its reserved part even when all are taken.
+//! - Detectors read the audit logs for all accounts at once. The shares of refusals and the turns of changes bound what
+//!   one account adds to that work.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};

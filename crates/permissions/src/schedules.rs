@@ -1,4 +1,8 @@
 //! The permissions on the role and the target of a schedule.
+//!
+//! Schedules of one group with the same target and role share their deliveries. So a `Deny` of `iam:PassRole` for any
+//! of them refuses a call that affects those deliveries, such as a redrive. In a large group, every `Deny` that tests
+//! `iam:AssociatedResourceArn` applies.
 
 use bascule_api::v1::ScheduleTarget;
 use bascule_authz::Requirement;

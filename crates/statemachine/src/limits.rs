@@ -153,5 +153,5 @@ const _: () = assert!(DEAD_LETTER_PAGE_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RES
 const _: () = assert!(ARCHIVE_SCAN_LIMIT_BYTES + COMMANDS_LIMIT_BYTES <= RESPONSE_LIMIT_BYTES);
 const _: () = assert!(SETTLE_LIMIT_ROWS >= RECEIVE_LIMIT_ROWS);
 
-/// Messages that one command sends to a queue.
+/// Maximum messages in one send to a queue.
 pub const SEND_LIMIT_ROWS: usize = 10;

@@ -28,7 +28,7 @@ pub const ROLE_TOKEN_KEY_KEPT_MS: u64 = 2 * ROLE_TOKEN_LIFETIME_SECONDS * 1_000;
 pub const ROLE_TOKEN_KEYS_LIMIT_COUNT: usize = 10;
 /// How long a new key is published before it signs, unless the rotation says otherwise.
 pub const ROLE_TOKEN_KEY_DELAY_DEFAULT_SECONDS: u32 = 86_400;
-/// The longest such delay.
+/// The longest time for which a new key of role tokens can be published before it signs.
 pub const ROLE_TOKEN_KEY_DELAY_LIMIT_SECONDS: u32 = 30 * 86_400;
 /// How long an attempt waits for a queue count before it is postponed.
 pub const QUEUE_SPACE_WAIT_LIMIT_MS: u64 = 5_000;

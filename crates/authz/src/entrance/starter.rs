@@ -1,4 +1,6 @@
 //! Stores who starts a replay or a move task, so that a later `Deny` treats the task as it would that caller.
+//!
+//! The task keeps the tags and address of the call, but not its session policies. Deleting the user stops nothing.
 
 use bascule_model::arn::Arn;
 use bascule_model::time::Millis;

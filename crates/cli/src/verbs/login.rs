@@ -49,6 +49,9 @@ pub struct LoginArgs {
     #[arg(long, default_value = "1h", value_parser = lifetime)]
     duration: u32,
     /// Keep running, and log in again after half of that time
+    ///
+    /// A failed renewal is retried until it works. The command exits only if its first login is refused, or if it
+    /// cannot read or write its files.
     #[arg(long)]
     renew: bool,
 }

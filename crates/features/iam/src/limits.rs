@@ -27,10 +27,10 @@ pub const SIMULATION_LIMIT_POLICIES: usize = 8;
 /// Maximum statements reported across all results of a simulation.
 pub const SIMULATION_LIMIT_STATEMENTS: usize = 2_048;
 
-/// OIDC providers of one account.
+/// Maximum OIDC providers per account.
 pub const OIDC_PROVIDERS_LIMIT_COUNT: u32 = 100;
 
-/// Client IDs of one OIDC provider.
+/// Maximum client IDs of one OIDC provider.
 pub const OIDC_CLIENT_IDS_LIMIT_COUNT: usize = 100;
 
 /// Thumbprints of one OIDC provider.
@@ -39,5 +39,5 @@ pub const OIDC_THUMBPRINTS_LIMIT_COUNT: usize = 5;
 /// Length of an OIDC provider's name or client ID.
 pub const OIDC_NAME_LIMIT_BYTES: usize = 255;
 
-/// Size of the key set stored with an OIDC provider.
+/// Maximum size of the key set stored with an OIDC provider.
 pub const OIDC_STORED_KEYS_LIMIT_BYTES: usize = 16 * 1_024;

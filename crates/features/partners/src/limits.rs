@@ -1,6 +1,6 @@
 //! The limits of this crate. Each name ends with its unit.
 
-/// Partners in a cluster.
+/// Maximum partners in a cluster.
 pub const PARTNERS_LIMIT_COUNT: u32 = 100;
 
 /// Signing keys of a partner. A signature is tried with each.
@@ -12,13 +12,13 @@ pub const EVENT_SOURCES_LIMIT_COUNT: u32 = 2_000;
 /// How long an event source can be pending: two weeks, as in EventBridge.
 pub const OFFER_LIFETIME_LIMIT_SECONDS: u32 = 14 * 24 * 60 * 60;
 
-/// Entries of one PutPartnerEvents call.
+/// Maximum events in one `PutPartnerEvents` call.
 pub const PUT_PARTNER_EVENTS_LIMIT_ENTRIES: usize = 20;
 
 /// Length of a partner's id for an event.
 pub const PARTNER_EVENT_ID_LIMIT_CHARS: usize = 128;
 
-/// How long a partner's id is remembered: as long as one signature is valid, and a margin for the nodes' clocks.
+/// How long a repeat of a partner's event is recognized by its id. This outlasts a signature, with a margin for clocks.
 pub const PARTNER_EVENT_ID_KEPT_MS: u64 = 3 * PARTNER_SIGNATURE_LIMIT_SECONDS * 1_000;
 
 /// How far the time of a partner's signature can be from this node's clock.

@@ -1,4 +1,7 @@
 //! Finds a `Deny` on single schedules, which a permission on `GROUP/*` does not meet.
+//!
+//! A call searches a limited number of schedules. Beyond that, a `Deny` on any name in the group refuses the call,
+//! unless that name has a policy variable.
 
 use std::collections::BTreeMap;
 

@@ -13,7 +13,8 @@ pub const SCHEDULES_DELETED_LIMIT_BYTES: usize = 4 << 20;
 /// How far a recorded firing time may be ahead of group time.
 pub const FIRED_AHEAD_LIMIT_MS: u64 = 2_000;
 
-/// Maximum lanes of an account's schedules, including the unused ones.
+/// Maximum different targets (lanes) of an account's schedules, including unused ones. Schedules of one group share a
+/// target if it differs only in what they send.
 pub const SCHEDULE_LANES_LIMIT_COUNT: u32 = 10_000;
 /// How long a lane outlives its last schedule: a day for retries, and then as long as its dead letters can be redriven.
 pub const UNUSED_LANE_KEPT_MS: u64 = 86_400_000 + crate::limits::BUS_DEAD_LETTERS_KEPT_MS;
@@ -42,7 +43,8 @@ pub const REVOKED_TEXT_LIMIT_CHARS: usize = 256;
 
 const _: () = assert!(REQUESTS_SWEPT_LIMIT_ROWS > 1);
 
-/// Pending sources of one partner account for one customer. A limit over all partners would let one block the others.
+/// Maximum pending event sources that one partner account offers to one customer. A limit over all partners would let
+/// one block the others.
 pub const PENDING_OFFERS_LIMIT_COUNT: u32 = 100;
 
 /// With this many reserved identities, an account can claim no new one. Deleting a user is never refused.

@@ -2,7 +2,7 @@
 
 /// The pause between two rounds of collecting samples.
 pub const ROUND_MS: u64 = 1_000;
-/// Events sampled per bus and round on one node.
+/// Maximum events per bus, node and second that are sampled to discover schemas.
 pub const BUS_SAMPLES_LIMIT_COUNT: usize = 100;
 /// A bus is not sampled further in a round once its samples have this size.
 pub const BUS_SAMPLES_LIMIT_BYTES: usize = 1 << 20;
@@ -12,7 +12,7 @@ pub const NODE_SAMPLES_LIMIT_BYTES: u64 = 8 << 20;
 pub const WRITE_PAUSE_MS: u64 = 100;
 /// Writes per schema and round. One fails if another node was faster.
 pub const WRITE_LIMIT_ATTEMPTS: usize = 6;
-/// Maximum size of an account's discovered versions, so that producers cannot use up its quota for schemas.
+/// Maximum size of an account's discovered schemas, so that producers cannot use up its quota for schemas.
 pub const REGISTRY_LIMIT_BYTES: usize = 8 << 20;
 /// Characters of the source, and of the detail type, in a schema's name.
 pub const NAME_PART_LIMIT_CHARS: usize = 180;
