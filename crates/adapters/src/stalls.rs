@@ -1,6 +1,8 @@
 //! Limits the messages that wait for a silent part of a service: one broker, subject or routing key.
 //!
 //! A target has a limited number of open attempts. Without this, those of the silent part would soon be all of them.
+//! A postponed message uses none of its retries. Slow messages that all have different subjects or keys can still fill
+//! the target's open attempts.
 
 use std::collections::HashMap;
 use std::sync::Arc;

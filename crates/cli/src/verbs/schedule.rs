@@ -127,6 +127,8 @@ pub struct Change {
     #[arg(long, value_name = "ARN")]
     role_arn: Option<String>,
     /// Create a role that lets only this schedule group invoke only this target, and use it
+    ///
+    /// Schedules of a group with the same target share this role. The role remains when they are deleted.
     #[arg(long, conflicts_with_all = ["role_arn", "validate_only"])]
     create_role: bool,
     /// What the target gets: text, `@FILE`, or `-` for stdin; empty for the standard event

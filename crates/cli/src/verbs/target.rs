@@ -61,6 +61,9 @@ pub struct Put {
     #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
     /// Create a role that lets only this rule invoke only this target, and use it
+    ///
+    /// This needs `events:DescribeRule`, `iam:CreateRole`, `iam:PutRolePolicy` and `iam:PassRole`. The role remains
+    /// when the target is removed.
     #[arg(long, conflicts_with_all = ["role_arn", "file", "validate_only"])]
     create_role: bool,
     /// Maximum number of retries, 0 to 185
