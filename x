@@ -26,7 +26,7 @@ help() {
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
 ./x dist             build basculed and bascule for a release, in dist/ of the build folder; see scripts/build-dist
 ./x release [--programs DIR] [--out DIR]
-                     build the Debian package, tar archive, container image, Helm chart, bill of materials and checksums
+                     build the Debian package, tar archive, container image, Helm chart, manual, bill of materials and checksums
 ./x browser          check every screen of the console in Chromium; needs Node.js for axe
 ./x deployment [--programs DIR | --release DIR] [ARGS]
                      test a release, its chart and its Compose file; most tests need root; ARGS go to pytest
@@ -36,7 +36,7 @@ help() {
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
 ./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, Chromium, the clients and a release
-./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes docs/reference/compatibility.md
+./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes the page on compatibility
 ./x aws-sdk [go] [java] [js] [rust]
                      check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
 ./x clients [LANG...]
@@ -45,6 +45,10 @@ help() {
 ./x demo             put 1,000 events, kill the daemon in the middle, and account for every delivery
 ./x demo --zones 3   the same with three nodes under load; one is killed, one zone is cut off
 ./x demo --regions 2 the same with two linked clusters; the link is cut and revoked, and leaders are killed on both sides
+./x example [COMMAND...]
+                     run the example shop until Ctrl-C, or until COMMAND ends, and print a link to its console
+./x docs [DIR]       build the manual as a site in DIR (default: site/ in the build folder), and check its links
+./x docs --generate  write the manual's reference pages again from the code
 ./x campaign NAME [--seed N] [--minutes M] [--rounds N] [--messages N] [--life SECONDS] [--planted | --forgetful]
                      crash, power-cut, queue or rotation: inject faults into one node under load
 ./x campaign failover [--kills N] [--cuts N] [--power N] [--seed N] [--minutes M] [--planted]
@@ -204,6 +208,10 @@ packages() {
     fi
 }
 
+node_js() {
+    command -v node >/dev/null 2>&1 || (PACKAGES=nodejs && packages)
+}
+
 install_programs() {
     profile=release flags=--release
     if [ "${1:-}" = --debug ]; then
@@ -262,7 +270,8 @@ schema_suite() {
 ruff() {
     python_env
     "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python deploy/release \
-        examples/python tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
+        examples/python examples/shop scripts/site \
+        tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
 }
 
 check() {
@@ -315,11 +324,12 @@ check_other_languages() {
     fi
     say "release and deployment files"
     shellcheck --external-sources scripts/build-dist deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
-        tests/deployment/run tests/deployment/install-* tests/browser/install
+        tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build examples/shop/run
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
     deploy/release/version >/dev/null
-    say "tests of the test runner and of the license check"
-    "$BASCULE_AWS_PYTHON" -B -m pytest -q -p no:cacheprovider tests/runner tests/supply_chain
+    say "tests of the test runner, the license check and the site's scripts"
+    "$BASCULE_AWS_PYTHON" -B -m pytest -q -p no:cacheprovider tests/runner tests/supply_chain scripts/site
 }
 
 check_rust() {
@@ -661,6 +671,7 @@ tests() {
     case " $* " in
     *" --long "*)
         export BASCULE_LONG=1
+        node_js
         real_peers
         deployment_tools
         browser_tools || say "cannot install Chromium, Playwright or axe: the tests of the console in a browser will be skipped"
@@ -688,6 +699,7 @@ build_tests() {
     if [ -n "${BASCULE_LONG:-}" ] && [ "$crates" = --workspace ]; then
         planted_daemon
         rust_driver
+        shop_programs
     fi
     targets=--tests
     [ "$crates" != --workspace ] || targets="--tests --bins"
@@ -753,6 +765,23 @@ rust_driver() {
     compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
     ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
     export BASCULE_RUST_DRIVER="$run/conformance_driver"
+}
+
+# Builds the programs of the example shop.
+shop_programs() {
+    compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example shop_packer
+    ln "$CARGO_TARGET_DIR/debug/examples/shop_packer" "$run/shop_packer"
+    say "installing the Python client"
+    clients/python/run driver "$run/python"
+    export SHOP_PACKER="$run/shop_packer" SHOP_PYTHON="$run/python/venv/bin/python"
+}
+
+generate_references() {
+    make_run_folder
+    exclusive programs
+    "$BASCULED" config docs >docs/reference/configuration.md
+    "$BASCULED" config schema >config/basculed.schema.json
+    BASCULE_BLESS=1 ./x test the_references_are_current the_manual_lists_every_reason
 }
 
 started=$(date +%s)
@@ -828,6 +857,24 @@ demo)
     make_run_folder
     exclusive programs
     run_and_exit "$run/demo" "$@"
+    ;;
+example)
+    setup
+    node_js
+    build_env
+    make_run_folder
+    exclusive programs
+    exclusive shop_programs
+    run_and_exit env -C "$caller_folder" "$PWD/examples/shop/run" "$@"
+    ;;
+docs)
+    setup >&2
+    build_env
+    if [ "${1:-}" = --generate ]; then
+        generate_references
+    else
+        exec env -C "$caller_folder" "$PWD/scripts/site/build" "${1:-$CARGO_TARGET_DIR/site}"
+    fi
     ;;
 test)
     tests "$@"

@@ -25,7 +25,7 @@ from grpc_status import rpc_status
 from grpc_tools import _proto as well_known
 from grpc_tools import protoc
 
-ROOT = pathlib.Path(__file__).resolve().parents[3]
+ROOT = pathlib.Path(__file__).resolve().parents[2]
 BATCH = 10  # entries of one PutEvents, receipts of one DeleteMessage
 DEADLINE_S = 10  # every call has one; the daemon refuses those without
 ATTEMPTS = 5

@@ -42,6 +42,8 @@ pub struct Options {
     pub settings: Vec<String>,
     /// A fixed gRPC address. If `None`, the system picks a new port at each start.
     pub grpc: Option<SocketAddr>,
+    /// The same for the admin listener.
+    pub admin: Option<SocketAddr>,
     /// The configuration file of a node created by `init` or `join`. If `None`, runs `basculed dev`.
     pub config: Option<PathBuf>,
     /// The network namespace to run in, as `/proc/PID/ns/net`. Defaults to the test's own.
@@ -198,7 +200,9 @@ impl Daemon {
             None => {
                 let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
                 command.args(["dev", "--grpc", &self.options.grpc.unwrap_or(anywhere).to_string()]);
-                command.args(["--admin", &anywhere.to_string(), "--data"]).arg(&self.home);
+                command
+                    .args(["--admin", &self.options.admin.unwrap_or(anywhere).to_string(), "--data"])
+                    .arg(&self.home);
             }
         }
         for setting in &self.options.settings {
@@ -474,13 +478,22 @@ impl Daemon {
     /// # Errors
     /// Fails if the daemon is not running or does not respond.
     pub fn metrics(&self) -> Outcome<BTreeMap<String, f64>> {
+        let answer = self.scrape()?;
+        let samples = answer.lines().filter_map(|line| line.rsplit_once(' '));
+        Ok(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
+    }
+
+    /// Returns the whole response to a request for the metrics.
+    ///
+    /// # Errors
+    /// Fails if the daemon is not running or does not respond.
+    pub fn scrape(&self) -> Outcome<String> {
         let mut tcp = TcpStream::connect(self.admin()?)?;
         tcp.set_read_timeout(Some(METRICS_TIMEOUT))?;
         write!(tcp, "GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
         let mut answer = String::new();
         tcp.read_to_string(&mut answer)?;
-        let samples = answer.lines().filter_map(|line| line.rsplit_once(' '));
-        Ok(samples.filter_map(|(name, value)| Some((name.to_owned(), value.parse().ok()?))).collect())
+        Ok(answer)
     }
 
     /// Returns the resident memory in bytes.

@@ -20,7 +20,7 @@ use bascule_api::admin::v1::{
 use bascule_api::client::Context;
 use tempfile::TempDir;
 
-use self::ports::ReservedPorts;
+pub use self::ports::ReservedPorts;
 use crate::Outcome;
 use crate::binaries::Program;
 use crate::certificates::TestCertificates;

@@ -1,4 +1,4 @@
-//! Runs the Rust client examples, and the Python example if grpcio is installed.
+//! Runs the Rust client examples, the Python example if grpcio is installed, and the example shop.
 //!
 //! In: the examples' own files, and a daemon.
 //! Out: the events that the examples put and received.
@@ -70,5 +70,27 @@ async fn python_example_receives_the_events_it_puts() -> Outcome {
     let said = String::from_utf8_lossy(&output.stdout).into_owned();
     ensure!(output.status.success(), "{said}\n{}", String::from_utf8_lossy(&output.stderr));
     ensure!(said.contains(&format!("put {events} events")) && said.contains("0 are missing"), "{said}");
+    Ok(())
+}
+
+/// Waits until the shop shows each case that its page describes, and checks that the producer lacks other rights.
+const SHOP_CHECK: &str = r#"
+has() { for _ in $(seq 600); do "$BASCULE" $1 | grep -q "$2" && return; sleep 0.2; done; echo "never: $1" >&2; exit 1; }
+has "event search --bus shop --detail-type Parcel --outcome delivered" shop.packer
+has "event search --bus shop --outcome unmatched" shop.checkout
+has "dead-letter list --bus shop -o json" "cannot ship order 5 to AQ"
+has "dead-letter list --bus shop -o json" "amount"
+"$BASCULE" --context "${BASCULE_CONTEXT%/node/*}/checkout/context.toml" queue receive packing 2>&1 | grep ACCESS_DENIED
+"#;
+
+#[test]
+fn the_shop_ships_orders_and_shows_its_faults() -> Outcome {
+    if !is_long() || std::env::var_os("SHOP_PACKER").is_none() {
+        return Ok(skip("examples::the_shop_ships_orders_and_shows_its_faults", "it runs with `./x test --long`")?);
+    }
+    let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop/run");
+    let output = Command::new(run).args(["sh", "-c", SHOP_CHECK]).output()?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
+    ensure!(output.status.success() && stdout.contains("http://127.0.0.1:"), "{stdout}{stderr}");
     Ok(())
 }

@@ -5,9 +5,12 @@
 //! Never: a changed file, unless `BASCULE_BLESS` asks to regenerate a page.
 
 mod commands;
+mod help;
+mod length;
 mod links;
 mod monitoring;
 mod names;
 mod pages;
+mod reference;
 mod threat_model;
 mod walkthrough;

@@ -1,12 +1,15 @@
 //! The sizes and intervals of the audit logs.
 
-/// A span ends after this many records or uncompressed bytes.
+/// A span of the audit log ends after this many records.
 pub(crate) const SPAN_RECORDS: u64 = 256;
+/// A span also ends after this many uncompressed bytes.
 pub(crate) const SPAN_BYTES: usize = 512 << 10;
 
-/// A segment ends after this many records, stored bytes or milliseconds. A start reads one segment in full.
+/// A segment ends after this many records. A start reads one segment in full.
 pub(crate) const SEGMENT_RECORDS: u64 = 1 << 17;
+/// A segment also ends after this many stored bytes.
 pub(crate) const SEGMENT_BYTES: u64 = 16 << 20;
+/// A segment also ends after this time.
 pub(crate) const SEGMENT_MS: u64 = 86_400_000;
 
 /// Retention deletes whole segments, so one holds at most this fraction of the log's time and size.
@@ -35,8 +38,9 @@ pub(crate) const RETENTION_INTERVAL_MS: u64 = 60_000;
 /// Between two syncs, this much of a segment is searched for records to carry over, unless the log is far too large.
 pub(crate) const CARRY_WORK_BYTES: usize = 64 << 20;
 
-/// A page or batch ends after this much JSON, or after reading this much uncompressed data.
+/// A page or batch ends after this much JSON.
 pub(crate) const PAGE_BYTES: usize = 2 << 20;
+/// A page or batch also ends after reading this much uncompressed data.
 pub(crate) const PAGE_WORK_BYTES: usize = 32 << 20;
 
 /// Further reads wait.

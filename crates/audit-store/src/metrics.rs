@@ -16,19 +16,27 @@ const GAUGES: [Metric; 3] = [
     ("bascule_audit_log_bytes", "Size of the audit log, by `log`.", |it| {
         it.snapshot.borrow().segments().map(|segment| segment.file_bytes).sum()
     }),
-    ("bascule_audit_queued_bytes", "Size of the audit records that wait to be written, by `log`. Apply waits at 8 MiB, and calls are refused at \
-         16 MiB.", |it| it.queue.bytes() as u64),
+    (
+        "bascule_audit_queued_bytes",
+        "Size of the audit records that wait to be written, by `log`. Apply waits at 8 MiB, and calls are refused at \
+         16 MiB.",
+        |it| it.queue.bytes() as u64,
+    ),
     ("bascule_audit_writable", "0 while the audit log's disk is full or failing, by `log`.", |it| {
         (it.queue.health() == Health::Ok).into()
     }),
 ];
 
 const COUNTERS: [Metric; 3] = [
-    ("bascule_audit_records", "Records synced since the audit log was created, by `log`.", |it| it.snapshot.borrow().size()),
-    ("bascule_audit_syncs", "Syncs of the audit log, by `log`.", |it| it.queue.syncs.load(Ordering::Relaxed)),
-    ("bascule_audit_dropped_records", "Lost audit records, by `log`. They were malformed, or arrived while writing failed and 64 MiB were waiting.", |it| {
-        it.queue.dropped.load(Ordering::Relaxed)
+    ("bascule_audit_records", "Records synced since the audit log was created, by `log`.", |it| {
+        it.snapshot.borrow().size()
     }),
+    ("bascule_audit_syncs", "Syncs of the audit log, by `log`.", |it| it.queue.syncs.load(Ordering::Relaxed)),
+    (
+        "bascule_audit_dropped_records",
+        "Lost audit records, by `log`. They were malformed, or arrived while writing failed and 64 MiB were waiting.",
+        |it| it.queue.dropped.load(Ordering::Relaxed),
+    ),
 ];
 
 impl AuditStore {

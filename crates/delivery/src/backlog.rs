@@ -51,16 +51,25 @@ impl BacklogGauges {
     pub(crate) fn new(meter: &Meter) -> Self {
         let gauge = |name: &'static str, what: &'static str| meter.u64_gauge(name).with_description(what).build();
         let gauges = Self {
-            messages: gauge("bascule_queue_messages", "Visible and in-flight messages of all queues, in the groups that this node leads. Sum it over the \
-                 nodes."),
-            message_age: gauge("bascule_queue_oldest_message_age_seconds", "Age of the oldest message of any queue, in the groups that this node leads. Take the maximum over \
-                 the nodes."),
+            messages: gauge(
+                "bascule_queue_messages",
+                "Visible and in-flight messages of all queues, in the groups that this node leads. Sum it over the \
+                 nodes.",
+            ),
+            message_age: gauge(
+                "bascule_queue_oldest_message_age_seconds",
+                "Age of the oldest message of any queue, in the groups that this node leads. Take the maximum over \
+                 the nodes.",
+            ),
             pending_age: gauge(
                 "bascule_delivery_oldest_pending_age_seconds",
                 "Age of the oldest event that waits for a target, even a paused target, in the groups that this node \
                  leads. Take the maximum over the nodes.",
             ),
-            dead_letters: gauge("bascule_dead_letters_stored", "Dead letters that buses keep, in the groups that this node leads. Sum it over the nodes."),
+            dead_letters: gauge(
+                "bascule_dead_letters_stored",
+                "Dead letters that buses keep, in the groups that this node leads. Sum it over the nodes.",
+            ),
         };
         gauges.record(&Backlog::default());
         gauges

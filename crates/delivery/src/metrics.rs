@@ -34,7 +34,9 @@ impl DeliveryMetrics {
             .build();
         let full = meter
             .u64_counter("bascule.delivery.dead_letters.expired")
-            .with_description("Dead letters dropped because a bus's table was full. Stays 0 in a fully upgraded cluster.")
+            .with_description(
+                "Dead letters dropped because a bus's table was full. Stays 0 in a fully upgraded cluster.",
+            )
             .build();
         let dead_letters = meter
             .u64_counter("bascule.delivery.dead_letters")

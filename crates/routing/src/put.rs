@@ -378,8 +378,10 @@ impl EventPublisher {
 pub fn delivery_attempts_counter(meter: &Meter) -> Counter<u64> {
     meter
         .u64_counter("bascule.delivery.attempts")
-        .with_description("Delivery attempts, by the `kind` of target and by `outcome`: `delivered`, `retryable`, `held`, \
-             `forbidden`, `permanent` or `cancelled`. Each event of a batch counts as one attempt.")
+        .with_description(
+            "Delivery attempts, by the `kind` of target and by `outcome`: `delivered`, `retryable`, `held`, \
+             `forbidden`, `permanent` or `cancelled`. Each event of a batch counts as one attempt.",
+        )
         .with_unit("{attempt}")
         .build()
 }

@@ -197,8 +197,12 @@ pub struct QuotaGate {
 impl QuotaGate {
     pub(crate) fn new(meter: &Meter) -> Self {
         let refusals = meter.u64_counter("bascule.quota.refusals");
-        let refusals = refusals.with_description("Events and calls that a quota or share refused, by `quota`: `StoredBytes`, `DiskShare`, `MaxBytes`, \
-             `DeduplicationIds` or `EventsPerSecond`.").build();
+        let refusals = refusals
+            .with_description(
+                "Events and calls that a quota or share refused, by `quota`: `StoredBytes`, `DiskShare`, `MaxBytes`, \
+             `DeduplicationIds` or `EventsPerSecond`.",
+            )
+            .build();
         for name in ["StoredBytes", "DiskShare", "MaxBytes", "DeduplicationIds", "EventsPerSecond"] {
             refusals.add(0, &[KeyValue::new("quota", name)]);
         }

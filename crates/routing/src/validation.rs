@@ -108,9 +108,13 @@ pub(crate) struct Validation {
 
 impl Validation {
     pub(crate) fn new(spawn: Arc<dyn Spawn>, memory_kib: u64, meter: &Meter) -> Self {
-        let meaning = "Schemas that were compiled for only one event, because their account's share of \
-             `limits.compiled_schemas_mib` was full.";
-        let not_kept = meter.u64_counter("bascule.schemas.not_kept").with_description(meaning).build();
+        let not_kept = meter
+            .u64_counter("bascule.schemas.not_kept")
+            .with_description(
+                "Schemas that were compiled for only one event, because their account's share of \
+             `limits.compiled_schemas_mib` was full.",
+            )
+            .build();
         not_kept.add(0, &[]);
         let threads = Arc::new(Semaphore::new(VALIDATION_LIMIT_THREADS));
         Self {

@@ -8,6 +8,7 @@ use bascule_model::ambient::Entropy;
 
 use crate::Outcome;
 use crate::chance::SystemAmbient;
+use crate::daemon::Options;
 
 /// The ports to choose from, below the ephemeral range and the fixed ports of the recorded data folders.
 const PORTS: Range<u16> = 10_000..21_000;
@@ -18,9 +19,22 @@ const TRIES: usize = 1_000;
 ///
 /// A reservation is the UDP port of the same number. Other test processes see it, and it leaves the TCP port free.
 #[derive(Debug, Default)]
-pub(super) struct ReservedPorts(Vec<UdpSocket>);
+pub struct ReservedPorts(Vec<UdpSocket>);
 
 impl ReservedPorts {
+    /// Gives each listener of a dev node a reserved port. A node that waits for disk space closes its listeners, and
+    /// the kernel could give a port that it chose to another test meanwhile.
+    ///
+    /// # Errors
+    /// Fails if no port is free.
+    pub fn assign(&mut self, mut options: Options) -> Outcome<Options> {
+        (options.grpc, options.admin) = (Some(self.reserve()?), Some(self.reserve()?));
+        for listener in ["aws", "console"] {
+            options = options.set(&format!("listen.{listener}={}", self.reserve()?));
+        }
+        Ok(options)
+    }
+
     /// Returns a loopback address that is neither in use nor reserved.
     pub(super) fn reserve(&mut self) -> Outcome<SocketAddr> {
         for _ in 0..TRIES {

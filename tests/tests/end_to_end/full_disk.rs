@@ -9,6 +9,7 @@ use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::command::run_json;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::ledger::{Ledger, ReceivedEvent};
+use bascule_tests::nodes::ReservedPorts;
 use bascule_tests::producers::{ProducerPlan, Producers};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
@@ -88,7 +89,8 @@ async fn nearly_full_disk_rejects_events_until_space_is_freed() -> Outcome {
 /// write.
 async fn fill_to_the_end(limits: &[&str]) -> Outcome {
     let home = tempfile::tempdir()?;
-    let mut options = small_disk::options(home.path(), DISK_MIB)?;
+    let mut ports = ReservedPorts::default();
+    let mut options = ports.assign(small_disk::options(home.path(), DISK_MIB)?)?;
     for limit in limits {
         options = options.set(limit);
     }

@@ -1,37 +1,9 @@
-//! Generates docs/reference/cli.md from the programs' help, and checks every command in the manual against that help.
+//! Checks every command in the manual and in messages against the programs' help.
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::process::Command;
-
-use anyhow::ensure;
 use bascule_tests::Outcome;
-use bascule_tests::binaries::Program;
 
-use super::pages::{self, root};
-
-/// The part of docs/reference/cli.md after this line is generated.
-const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo test --test daemons manual:: -->\n";
-
-/// The help text of each command, such as `bascule rule put`.
-type Help = BTreeMap<String, String>;
-
-fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let list = help.split_once("\nCommands:\n").unwrap_or_default().1;
-    let rows = list.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
-    rows.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
-}
-
-fn collect_help(program: Program, command: &str, all: &mut Help) -> Outcome {
-    let output = Command::new(program.find()?).args(command.split(' ').skip(1)).arg("-h").output()?;
-    ensure!(output.status.success(), "`{command} -h` failed");
-    let help = String::from_utf8(output.stdout)?;
-    for name in subcommands(&help) {
-        collect_help(program, &format!("{command} {name}"), all)?;
-    }
-    all.insert(command.to_owned(), help);
-    Ok(())
-}
+use super::help::{self, Help, subcommands};
+use super::pages;
 
 /// The invocations of our programs in one line of shell.
 fn invocations(line: &str) -> Vec<Vec<&str>> {
@@ -61,27 +33,9 @@ fn unknown_word<'a>(all: &Help, words: &[&'a str]) -> Option<&'a str> {
     None
 }
 
-fn check_reference(all: &Help) -> Outcome {
-    let path = root().join("docs/reference/cli.md");
-    let page = fs::read_to_string(&path)?;
-    let introduction = page.split(MARKER).next().unwrap_or_default();
-    let mut expected = format!("{introduction}{MARKER}\n| Command | Purpose |\n|---|---|\n");
-    for (command, help) in all.iter().filter(|(_, help)| subcommands(help).count() == 0) {
-        expected += &format!("| `{command}` | {} |\n", help.lines().next().unwrap_or_default().replace('|', "\\|"));
-    }
-    if std::env::var_os("BASCULE_BLESS").is_some() {
-        return Ok(fs::write(path, expected)?);
-    }
-    ensure!(page == expected, "docs/reference/cli.md is out of date: {MARKER}");
-    Ok(())
-}
-
 #[test]
-fn every_command_exists_and_the_reference_is_current() -> Outcome {
-    let mut all = Help::new();
-    collect_help(Program::Command, "bascule", &mut all)?;
-    collect_help(Program::Daemon, "basculed", &mut all)?;
-    check_reference(&all)?;
+fn every_command_exists() -> Outcome {
+    let all = help::of_all_commands()?;
     assert_eq!(unknown_word(&all, &["bascule", "rule", "putt"]), Some("putt"));
     assert_eq!(unknown_word(&all, &["bascule", "rule", "put", "name", "--patern"]), Some("--patern"));
 

@@ -50,10 +50,12 @@ fn every_page_that_the_code_names_exists() -> Outcome {
 }
 
 #[test]
-fn the_readme_lists_every_page() -> Outcome {
-    let pages = pages::pages()?;
-    let missing = pages.keys().filter(|name| *name != "README.md" && !pages["README.md"].contains(*name));
-    pages::report(&missing.map(|name| format!("README.md does not link {name}")).collect::<Vec<_>>(), pages.len(), 20)
+fn the_contents_list_every_page() -> Outcome {
+    let mut pages = pages::files("docs", ".md")?;
+    let contents = pages.remove("docs/SUMMARY.md").unwrap_or_default();
+    pages.retain(|_, page| !super::reference::is_pointer(page));
+    let missing = pages.keys().filter(|name| !contents.contains(&name.replacen("docs/", "(", 1)));
+    pages::report(&missing.map(|name| format!("docs/SUMMARY.md lacks {name}")).collect::<Vec<_>>(), pages.len(), 20)
 }
 
 #[test]

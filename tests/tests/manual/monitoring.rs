@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use bascule_tests::Outcome;
+use bascule_tests::daemon::{Daemon, Options};
 
 use super::links::resolves;
 use super::pages::{self, root};
@@ -13,19 +14,33 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with("bascule_")).map(|word| word.trim_end_matches("_bucket")).collect()
 }
 
-/// Another test compares the documented names with the code, but without their suffixes.
 #[test]
 fn every_metric_of_an_alert_or_panel_is_documented() -> Outcome {
-    let page = fs::read_to_string(root().join("docs/operate/monitoring.md"))?;
+    let page = fs::read_to_string(root().join("docs/reference/metrics.md"))?;
     let (documented, mut problems, mut checked) = (metric_names(&page), Vec::new(), 0);
     for (path, text) in pages::files("deploy/prometheus", "")?.into_iter().chain(pages::files("deploy/grafana", "")?) {
         let used = metric_names(&text);
         checked += used.len();
         problems.extend(
-            used.difference(&documented).map(|name| format!("{path}: docs/operate/monitoring.md lacks `{name}`")),
+            used.difference(&documented).map(|name| format!("{path}: docs/reference/metrics.md lacks `{name}`")),
         );
     }
     pages::report(&problems, checked, 50)
+}
+
+/// The reference is read from the source, so compare it with what a node really exports.
+#[test]
+fn every_metric_of_a_running_node_is_in_the_reference() -> Outcome {
+    let page = fs::read_to_string(root().join("docs/reference/metrics.md"))?;
+    let scrape = Daemon::start(&Options::small())?.scrape()?;
+    let exported: Vec<_> = scrape.lines().filter_map(|line| line.strip_prefix("# TYPE ")?.split_once(' ')).collect();
+    let of_the_api = page.split("\n## Nodes\n").next().unwrap_or_default();
+    let is_listed = |name: &str, kind: &str| {
+        of_the_api.contains(&format!("`{name}`")) || page.contains(&format!("\n| `{name}` | {kind} |"))
+    };
+    let missing = exported.iter().filter(|(name, kind)| !is_listed(name, kind));
+    let problems: Vec<_> = missing.map(|(name, kind)| format!("the reference lacks the {kind} `{name}`")).collect();
+    pages::report(&problems, exported.len(), 60)
 }
 
 #[test]

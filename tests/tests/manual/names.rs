@@ -11,7 +11,7 @@ use super::pages::{self, root};
 /// Checks each piece of inline code. `exists` returns `None` for text of another kind.
 fn check_inline_code(at_least: usize, exists: impl Fn(&str) -> Option<bool>) -> Outcome {
     let (mut problems, mut checked) = (Vec::new(), 0);
-    for (name, page) in pages::pages()? {
+    for (name, page) in pages::written()? {
         for text in pages::inline_code(&page) {
             let Some(found) = exists(text) else { continue };
             checked += 1;
@@ -84,27 +84,20 @@ fn metrics_in(page: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn every_metric_exists_and_is_documented() -> Outcome {
-    let (pages, code) = (pages::pages()?, pages::product_code()?);
-    let literals = code.split('"').map(|text| text.replace('.', "_"));
-    let names = literals.filter(|text| text.starts_with("bascule_") && text.chars().all(is_name_char));
-    let not_metrics =
-        ["bascule_", "bascule_bin", "bascule_findings", "bascule_internal", "bascule_security", "bascule_test"];
-    let defined: BTreeSet<_> = names.filter(|it| !not_metrics.contains(&&**it)).map(|it| metric_stem(&it)).collect();
-    let documented = metrics_in(&pages["docs/operate/monitoring.md"]);
-    let mut problems: Vec<_> =
-        defined.difference(&documented).map(|it| format!("docs/operate/monitoring.md lacks {it}")).collect();
-    for (name, page) in &pages {
+fn every_metric_exists() -> Outcome {
+    let defined = metrics_in(&fs::read_to_string(root().join("docs/reference/metrics.md"))?);
+    let mut problems = Vec::new();
+    for (name, page) in &pages::written()? {
         problems.extend(metrics_in(page).difference(&defined).map(|it| format!("{name}: there is no metric {it}")));
     }
-    pages::report(&problems, defined.len(), 30)
+    pages::report(&problems, defined.len(), 100)
 }
 
 #[test]
 fn every_log_line_exists() -> Outcome {
     let code = pages::product_code()?;
     let (mut problems, mut checked) = (Vec::new(), 0);
-    for (name, page) in pages::pages()? {
+    for (name, page) in pages::written()? {
         let quotes = page.split("og: `").skip(1).filter_map(|rest| rest.split('`').next());
         // `…` stands for a value.
         for part in quotes.flat_map(|quote| quote.split('…')).map(|part| part.trim_matches([' ', ':'])) {

@@ -37,12 +37,24 @@ pub fn pages() -> Outcome<Files> {
     Ok(pages)
 }
 
-/// The source of all crates without their tests, with continued string literals joined.
+/// The pages that are not generated.
+pub fn written() -> Outcome<Files> {
+    Ok(pages()?.into_iter().filter(|(path, page)| !super::reference::is_generated(path, page)).collect())
+}
+
+/// The source of all crates without their tests.
+pub fn product_files() -> Outcome<Files> {
+    let mut sources = files("crates", ".rs")?;
+    sources.retain(|path, _| !path.contains("/tests"));
+    for text in sources.values_mut() {
+        text.truncate(text.find("#[cfg(test)]\nmod tests {").unwrap_or(text.len()));
+    }
+    Ok(sources)
+}
+
+/// The same as one text, with continued string literals joined.
 pub fn product_code() -> Outcome<String> {
-    let sources = files("crates", ".rs")?;
-    let product = sources.iter().filter(|(path, _)| !path.contains("/tests"));
-    let code = product.filter_map(|(_, text)| text.split("#[cfg(test)]\nmod tests {").next());
-    Ok(code.flat_map(|text| text.split("\\\n")).map(str::trim_start).collect())
+    Ok(product_files()?.values().flat_map(|text| text.split("\\\n")).map(str::trim_start).collect())
 }
 
 /// The fenced code blocks in `language`.

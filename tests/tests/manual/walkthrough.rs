@@ -19,11 +19,21 @@ for _ in $(seq 600); do [ -e bascule-dev/context.toml ] && break; sleep 0.1; don
 "#;
 
 #[test]
-fn quick_start_and_getting_started_work_as_printed() -> Outcome {
+fn the_quick_start_works_as_printed() -> Outcome {
     let pages = pages::pages()?;
-    let quick_start = pages["README.md"].split("\n## ").find(|section| section.starts_with("Quick start"));
-    let text = format!("{}{}", quick_start.context("no quick start")?, pages["docs/start/getting-started.md"]);
-    let blocks = pages::blocks(&text, "sh");
+    run(pages["README.md"]
+        .split("\n## ")
+        .find(|section| section.starts_with("Quick start"))
+        .context("no quick start")?)
+}
+
+#[test]
+fn getting_started_works_as_printed() -> Outcome {
+    run(&pages::pages()?["docs/start/getting-started.md"])
+}
+
+fn run(text: &str) -> Outcome {
+    let blocks = pages::blocks(text, "sh");
     let (daemon, commands) = blocks.split_first().context("no commands")?;
     let script = format!("set -eo pipefail\n{}{IN_BACKGROUND}{}", daemon.trim(), commands.concat());
 
@@ -40,8 +50,8 @@ fn quick_start_and_getting_started_work_as_printed() -> Outcome {
     let (stdout, stderr) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let log = fs::read_to_string(home.path().join("daemon.log")).unwrap_or_default();
     ensure!(output.status.success(), "{}\n{stdout}\n{stderr}\n{log}", output.status);
-    let shown = pages::blocks(&text, "text").concat();
-    ensure!(shown.lines().count() >= 5, "the pages show too little output");
+    let shown = pages::blocks(text, "text").concat();
+    ensure!(shown.lines().count() >= 3, "the page shows too little output");
     for part in shown.split(['\n', '…']).map(str::trim) {
         ensure!(stdout.contains(part), "the output lacks `{part}`:\n{stdout}\n{stderr}");
     }

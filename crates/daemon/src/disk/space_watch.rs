@@ -245,8 +245,14 @@ impl SpaceMonitor {
 fn register_metrics(meter: &Meter, latest: &Arc<LatestSpace>) {
     type DiskGauge = (&'static str, &'static str, fn(&DataDisk) -> u64);
     const GAUGES: [DiskGauge; 3] = [
-        ("bascule_disk_free_bytes", "Free space on the data disk, or on the disk of `audit.dir` while that is in a worse stage.", |it| it.free_bytes),
-        ("bascule_disk_size_bytes", "Total size of the same disk as in `bascule_disk_free_bytes`.", |it| it.total_bytes),
+        (
+            "bascule_disk_free_bytes",
+            "Free space on the data disk, or on the disk of `audit.dir` while that is in a worse stage.",
+            |it| it.free_bytes,
+        ),
+        ("bascule_disk_size_bytes", "Total size of the same disk as in `bascule_disk_free_bytes`.", |it| {
+            it.total_bytes
+        }),
         (
             "bascule_disk_stage",
             "Disk space status: 0 = enough space, 1 = low, 2 = new events are refused, 3 = all writes are paused.",

@@ -105,8 +105,11 @@ pub fn start(
         suspension: services.auditor.suspension().clone(),
         not_ready_checks: NOT_READY_AFTER_CHECKS,
         ready_gauge: gauge("bascule_ready", "1 if this node is ready, as in `bascule cluster status`."),
-        hung_gauge: gauge("bascule_hung", "1 while a `part` of the node hangs or is very slow: `data`, `raft_log`, `tables`, `audit`, `history`, \
-             `log_targets`, `delivery_log`, `keys`, `certificates` or `apply`."),
+        hung_gauge: gauge(
+            "bascule_hung",
+            "1 while a `part` of the node hangs or is very slow: `data`, `raft_log`, `tables`, `audit`, `history`, \
+             `log_targets`, `delivery_log`, `keys`, `certificates` or `apply`.",
+        ),
     };
     let hang = watchdog.check();
     watchdog.act(hang.as_ref(), &services.groups);

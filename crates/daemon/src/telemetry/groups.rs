@@ -22,11 +22,17 @@ const GAUGES: [GroupMetricDef; 7] = [
         it.leader.map_or(0, |leader| leader.0)
     }),
     ("bascule_raft_last_log_index", "The last entry in this node's log, by `group`.", |it| it.standing.last),
-    ("bascule_raft_committed_index", "The last entry that this node knows to be committed, by `group`. A growing gap to the last log index means \
-         that the group has no majority.", |it| {
-        it.standing.committed
-    }),
-    ("bascule_raft_applied_index", "The last entry applied on this node, by `group`. A growing gap to the committed index means a slow node.", |it| it.standing.applied),
+    (
+        "bascule_raft_committed_index",
+        "The last entry that this node knows to be committed, by `group`. A growing gap to the last log index means \
+         that the group has no majority.",
+        |it| it.standing.committed,
+    ),
+    (
+        "bascule_raft_applied_index",
+        "The last entry applied on this node, by `group`. A growing gap to the committed index means a slow node.",
+        |it| it.standing.applied,
+    ),
     (
         "bascule_raft_snapshot_index",
         "The last entry whose state this node has flushed since it started, by `group`. It should advance every 64 \
@@ -37,7 +43,11 @@ const GAUGES: [GroupMetricDef; 7] = [
 ];
 
 const COUNTERS: [GroupMetricDef; 9] = [
-    ("bascule_raft_stalls", "Stalled replicas that this node found as the leader, by `group`. Stalls that ended by themselves count too.", |it| it.counts.stalls),
+    (
+        "bascule_raft_stalls",
+        "Stalled replicas that this node found as the leader, by `group`. Stalls that ended by themselves count too.",
+        |it| it.counts.stalls,
+    ),
     ("bascule_raft_elections", "Elections that this node started, by `group`.", |it| it.counts.elections),
     ("bascule_raft_leaders_followed", "Leaders that this node has seen, including itself, by `group`.", |it| {
         it.counts.leaders
@@ -49,9 +59,11 @@ const COUNTERS: [GroupMetricDef; 9] = [
     ("bascule_raft_snapshots_sent", "Snapshots that this node began to send, by `group`.", |it| {
         it.counts.snapshots_sent
     }),
-    ("bascule_raft_snapshots_installed", "Snapshots that this node installed, by `group`. Only new or long-absent nodes should need them.", |it| {
-        it.counts.snapshots_installed
-    }),
+    (
+        "bascule_raft_snapshots_installed",
+        "Snapshots that this node installed, by `group`. Only new or long-absent nodes should need them.",
+        |it| it.counts.snapshots_installed,
+    ),
     ("bascule_raft_snapshot_received_bytes", "Bytes of snapshots that this node received, by `group`.", |it| {
         it.counts.snapshot_received_bytes
     }),
@@ -66,9 +78,17 @@ const COUNTERS: [GroupMetricDef; 9] = [
 type ReplicaMetricDef = (&'static str, &'static str, fn(&Replica) -> bool);
 
 const REPLICA_GAUGES: [ReplicaMetricDef; 2] = [
-    ("bascule_raft_replica_caught_up", "1 if a replica responds and stores new entries in time, by `group` and `node`. Every node reports all groups \
-         that have a leader.", |it| it.caught_up),
-    ("bascule_raft_replica_stalled", "1 if a replica responds but stores no new entries, by `group` and `node`.", |it| it.stalled),
+    (
+        "bascule_raft_replica_caught_up",
+        "1 if a replica responds and stores new entries in time, by `group` and `node`. Every node reports all groups \
+         that have a leader.",
+        |it| it.caught_up,
+    ),
+    (
+        "bascule_raft_replica_stalled",
+        "1 if a replica responds but stores no new entries, by `group` and `node`.",
+        |it| it.stalled,
+    ),
 ];
 
 /// Registers the Raft metrics, which report until the groups are dropped.

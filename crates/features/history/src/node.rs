@@ -259,14 +259,18 @@ impl NodeHistory {
         let counter = |name: &'static str, description: &'static str, value: fn(&Self) -> u64| {
             meter.u64_observable_counter(name).with_description(description).with_callback(callback(value)).build();
         };
-        gauge("bascule_history_bytes", "Size of this node's history of events.", |it| it.disk_bytes.load(Ordering::Relaxed));
+        gauge("bascule_history_bytes", "Size of this node's history of events.", |it| {
+            it.disk_bytes.load(Ordering::Relaxed)
+        });
         gauge("bascule_history_reach_seconds", "How far the history of events reaches back.", |it| {
             let reach_ms = it.ports.clock.wall().0.saturating_sub(it.since_ms.load(Ordering::Relaxed));
             if it.config.max_bytes == 0 { 0 } else { reach_ms.min(it.config.max_age_ms) / 1_000 }
         });
-        counter("bascule_history_dropped", "Events, attempts and outcomes that the history lacks because the disk was too slow, full or failing.", |it| {
-            it.recorder.dropped.load(Ordering::Relaxed)
-        });
+        counter(
+            "bascule_history_dropped",
+            "Events, attempts and outcomes that the history lacks because the disk was too slow, full or failing.",
+            |it| it.recorder.dropped.load(Ordering::Relaxed),
+        );
         counter("bascule_history_damaged_reads", "Reads that found a part of the history damaged.", |it| {
             it.folder.damaged_reads.load(Ordering::Relaxed)
         });

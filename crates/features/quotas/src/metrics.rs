@@ -51,7 +51,15 @@ pub(crate) fn register(meter: &Meter, views: &Arc<ViewStore>, gate: &Arc<QuotaGa
         });
         gauge.build();
     };
-    gauge("bascule_quota_used", "Use of a quota in the whole cluster, by `account`, `quota` and `archive`. The quotas are `StoredBytes`, \
-         `EventsPerSecond`, `DiskShare` and `MaxBytes`.", |it| Some(it.1));
-    gauge("bascule_quota_limit", "The limit of a quota, by `account`, `quota` and `archive`. Absent if there is no limit.", |it| (it.2 > 0).then_some(it.2));
+    gauge(
+        "bascule_quota_used",
+        "Use of a quota in the whole cluster, by `account`, `quota` and `archive`. The quotas are `StoredBytes`, \
+         `EventsPerSecond`, `DiskShare` and `MaxBytes`.",
+        |it| Some(it.1),
+    );
+    gauge(
+        "bascule_quota_limit",
+        "The limit of a quota, by `account`, `quota` and `archive`. Absent if there is no limit.",
+        |it| (it.2 > 0).then_some(it.2),
+    );
 }

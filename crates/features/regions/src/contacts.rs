@@ -51,9 +51,11 @@ impl Contacts {
     ) -> Self {
         let events = meter
             .u64_counter("bascule_region_events")
-            .with_description("Events between regions, by `peer_region`, `side` and `outcome`. The sender (side `link`) counts \
+            .with_description(
+                "Events between regions, by `peer_region`, `side` and `outcome`. The sender (side `link`) counts \
                  `sent` or `refused`. The receiver (side `acceptance`) counts `stored`, `repeated`, `unmatched` or \
-                 `refused`.")
+                 `refused`.",
+            )
             .build();
         Self { views, tls, started: clock.boot(), clock, is_listening, memories: Mutex::default(), events }
     }

@@ -15,16 +15,26 @@ use crate::monitor::Key;
 type Read = fn(&RegionLinkStatus) -> Option<u64>;
 
 const GAUGES: [(&str, &str, Read); 3] = [
-    ("bascule_region_link_up", "1 if two regions reach and trust each other, by `peer_region` and `side`: `link` at the sender, `acceptance` \
-         at the receiver. Absent while the status is unknown. Only the control leader reports it.", |status| {
-        (status.health() != RegionLinkHealth::Unknown).then(|| u64::from(status.health() == RegionLinkHealth::Up))
-    }),
-    ("bascule_region_link_pending_events", "Events that wait at the sender, by `peer_region` and `side`. The receiver shows the last number that it was \
-         told. Only the control leader reports it.", |status| Some(status.pending_events)),
-    ("bascule_region_link_lag_seconds", "Age of the oldest event that waits at the sender, by `peer_region` and `side`. Only the control leader \
-         reports it.", |status| {
-        status.lag.map(|lag| lag.seconds.unsigned_abs())
-    }),
+    (
+        "bascule_region_link_up",
+        "1 if two regions reach and trust each other, by `peer_region` and `side`: `link` at the sender, `acceptance` \
+         at the receiver. Absent while the status is unknown. Only the control leader reports it.",
+        |status| {
+            (status.health() != RegionLinkHealth::Unknown).then(|| u64::from(status.health() == RegionLinkHealth::Up))
+        },
+    ),
+    (
+        "bascule_region_link_pending_events",
+        "Events that wait at the sender, by `peer_region` and `side`. The receiver shows the last number that it was \
+         told. Only the control leader reports it.",
+        |status| Some(status.pending_events),
+    ),
+    (
+        "bascule_region_link_lag_seconds",
+        "Age of the oldest event that waits at the sender, by `peer_region` and `side`. Only the control leader \
+         reports it.",
+        |status| status.lag.map(|lag| lag.seconds.unsigned_abs()),
+    ),
 ];
 
 /// The latest status of each link and acceptance.

@@ -13,17 +13,23 @@ const GAUGES: [Metric; 2] = [
     ("bascule_storage_row_memory_bytes", "Memory used by rows that are not yet in the table database.", |it| {
         it.used_bytes() as u64
     }),
-    ("bascule_storage_row_memory_limit_bytes", "The value of `storage.row_memory_mib`, in bytes.", |it| it.limit_bytes as u64),
+    ("bascule_storage_row_memory_limit_bytes", "The value of `storage.row_memory_mib`, in bytes.", |it| {
+        it.limit_bytes as u64
+    }),
 ];
 
 const COUNTERS: [Metric; 2] = [
-    ("bascule_storage_rows_written", "Rows and deletions written from memory to the table database. Low unless events wait or are archived.", |it| {
-        it.store.written_rows.load(Ordering::Relaxed)
-    }),
-    ("bascule_storage_row_memory_stalls", "Times that a group waited at the memory limit. If it keeps growing, the disk is too slow or the limit is too \
-         low.", |it| {
-        it.store.stalls.load(Ordering::Relaxed)
-    }),
+    (
+        "bascule_storage_rows_written",
+        "Rows and deletions written from memory to the table database. Low unless events wait or are archived.",
+        |it| it.store.written_rows.load(Ordering::Relaxed),
+    ),
+    (
+        "bascule_storage_row_memory_stalls",
+        "Times that a group waited at the memory limit. If it keeps growing, the disk is too slow or the limit is too \
+         low.",
+        |it| it.store.stalls.load(Ordering::Relaxed),
+    ),
 ];
 
 impl BufferedTables {

@@ -224,7 +224,7 @@ fn every_reason_has_an_answer_of_its_own() {
 
 #[test]
 fn the_manual_lists_every_reason() {
-    const MARKER: &str = "<!-- Generated: BASCULE_BLESS=1 ./x cargo test -p bascule-history -->\n";
+    const MARKER: &str = "<!-- Generated: ./x docs --generate -->\n";
     let names = Names { id: "ID", bus: "BUS", group: "", rule: "RULE", target: "TARGET", arn: "ARN" };
     let word = |name: &'static str| name.splitn(3, '_').last().unwrap();
     let mut table = "| Reason | Outcome | Meaning | What to do |\n|---|---|---|---|\n".to_owned();

@@ -112,8 +112,12 @@ impl Sampler {
     /// Creates a sampler without samples.
     #[must_use]
     pub fn new(meter: &Meter) -> Self {
-        let meaning = "Events that schema discovery left out, by `reason`: `rate`, `quota`, `edited`, `invalid` or `failed`.";
-        let skipped = meter.u64_counter("bascule_discovery_events_skipped").with_description(meaning).build();
+        let skipped = meter
+            .u64_counter("bascule_discovery_events_skipped")
+            .with_description(
+                "Events that discovery left out, by `reason`: `rate`, `quota`, `edited`, `invalid` or `failed`.",
+            )
+            .build();
         let sampler = Self { round: Mutex::default(), skipped };
         sampler.count_skipped(0, "rate");
         sampler

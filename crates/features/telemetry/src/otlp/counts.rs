@@ -50,14 +50,24 @@ pub(super) fn register(meter: &Meter, all: &[(Signal, Arc<Counts>)]) {
         });
         instrument.build();
     };
-    counter("bascule_otlp_exported", "Spans, metric points and log records that the collector accepted, by `signal`.", |counts| {
-        vec![("", &counts.exported)]
-    });
-    counter("bascule_otlp_dropped", "Spans, metric points and log records that were lost, by `signal` and `reason`: `unreachable` (the retries \
+    counter(
+        "bascule_otlp_exported",
+        "Spans, metric points and log records that the collector accepted, by `signal`.",
+        |counts| vec![("", &counts.exported)],
+    );
+    counter(
+        "bascule_otlp_dropped",
+        "Spans, metric points and log records that were lost, by `signal` and `reason`: `unreachable` (the retries \
          ended), `rejected` (the collector refused them, or its reply was not OTLP) or `queue_full` (the collector is \
-         down or too slow).", |counts| {
-        vec![("queue_full", &counts.queue_full), ("rejected", &counts.rejected), ("unreachable", &counts.unreachable)]
-    });
+         down or too slow).",
+        |counts| {
+            vec![
+                ("queue_full", &counts.queue_full),
+                ("rejected", &counts.rejected),
+                ("unreachable", &counts.unreachable),
+            ]
+        },
+    );
     counter("bascule_otlp_failed_calls", "Failed calls to the collector, including retries, by `signal`.", |counts| {
         vec![("", &counts.failed_calls)]
     });

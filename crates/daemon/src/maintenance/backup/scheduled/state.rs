@@ -72,10 +72,11 @@ impl ScheduleState {
                 .with_callback(move |to| state.describe().into_iter().for_each(|it| to.observe(read(it), &[])))
                 .build();
         };
-        let verified = "When the cluster's last verified scheduled backup began, or 0. Needs `backup.location`.";
-        gauge("bascule_backup_last_verified_timestamp_seconds", verified, |it| {
-            it.last_verified_time.map_or(0, |time| time.seconds.unsigned_abs())
-        });
+        gauge(
+            "bascule_backup_last_verified_timestamp_seconds",
+            "When the cluster's last verified scheduled backup began, or 0. Needs `backup.location`.",
+            |it| it.last_verified_time.map_or(0, |time| time.seconds.unsigned_abs()),
+        );
         gauge("bascule_backup_overdue", "1 if no backup has been verified for two intervals.", |it| it.overdue.into());
         gauge("bascule_backup_failed", "1 if the last scheduled backup failed.", |it| (!it.failure.is_empty()).into());
         Some(state)
