@@ -781,6 +781,7 @@ generate_references() {
     exclusive programs
     "$BASCULED" config docs >docs/reference/configuration.md
     "$BASCULED" config schema >config/basculed.schema.json
+    clients/go/run generate || [ $? = 77 ]
     BASCULE_BLESS=1 ./x test the_references_are_current the_manual_lists_every_reason
 }
 

@@ -32,7 +32,9 @@ fn the_written_pages_stay_short() -> Outcome {
 fn only_the_upgrade_guide_and_the_internals_speak_of_feature_levels() -> Outcome {
     let pages = pages::written()?;
     let may = |name: &str| {
-        ["docs/operate/upgrade.md", "docs/internals/", "CHANGELOG.md"].iter().any(|it| name.starts_with(it))
+        ["docs/operate/upgrade.md", "docs/internals/", "CHANGELOG.md", "CONTRIBUTING.md"]
+            .iter()
+            .any(|it| name.starts_with(it))
     };
     let found = pages.iter().filter(|(name, page)| !may(name) && page.to_lowercase().contains("feature level"));
     pages::report(

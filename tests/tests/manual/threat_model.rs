@@ -22,7 +22,7 @@ fn every_threat_names_tests_that_exist() -> Outcome {
     let mut problems = Vec::new();
     for row in &rows {
         for link in row.trim_end_matches(" |").rsplit(" | ").next().unwrap_or_default().split(", ") {
-            let (name, path) = link.trim_matches(['[', ')']).split_once("](../").unwrap_or_default();
+            let (name, path) = link.trim_matches(['[', ')']).split_once("](../../").unwrap_or_default();
             if !fs::read_to_string(root().join(path)).is_ok_and(|source| has_test(&source, name)) {
                 problems.push(format!("`{link}` is not a link to a test"));
             }

@@ -1,6 +1,7 @@
 //! The reference of the gRPC API: a page for each `.proto` file, with the permission of each call.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::path::Path;
 
 use anyhow::Context as _;
@@ -9,10 +10,11 @@ use bascule_tests::Outcome;
 use prost_reflect::{DescriptorPool, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor, MethodDescriptor};
 
 use super::markdown::{self, item, text};
-use crate::manual::pages::Files;
+use crate::manual::pages::{Files, root};
 
 /// The path of a file's `syntax` statement, from `descriptor.proto`. Its comment describes the file.
 const SYNTAX: [i32; 1] = [12];
+const RECEIVER: &str = "proto/bascule/v1/receiver.proto";
 const INTRODUCTION: &str = "# Calls\n\nEvery call of the gRPC API, with the main action that a policy must allow. \
     The description of a call names any further actions.\n[Using the API](../api.md) has the rules that all calls \
     share, and [Permissions](../permissions.md) has the resources of each action.\n";
@@ -162,6 +164,14 @@ pub fn pages() -> Outcome<Files> {
         anyhow::ensure!(other.is_none(), "another file has the name of {}", file.name());
         index += &rows;
     }
+    // Users implement this service, so they need the file itself.
+    let receiver = fs::read_to_string(root().join(RECEIVER))?;
+    let about =
+        format!("A [gRPC target](../../guides/service-targets.md#grpc) implements the service in `{RECEIVER}`:");
+    pages.insert(
+        "docs/reference/calls/receiver.md".to_owned(),
+        format!("# Receiver (API)\n\n{about}\n\n```protobuf\n{receiver}```\n"),
+    );
     pages.insert("docs/reference/calls/README.md".to_owned(), index);
     Ok(pages)
 }
