@@ -4,8 +4,7 @@
 //! Merkle tree and all progress before its segment. An entry is a sort key, attributes and JSON; an attribute is its
 //! number (1 byte), its length (2) and its value.
 //!
-//! Blocks are compressed with LZ4. They hold JSON, not the smaller compact form, so that a later build cannot change a
-//! leaf of the tree.
+//! Blocks hold JSON, not the smaller compact form, so that a later build cannot change a leaf of the tree.
 
 use std::collections::BTreeMap;
 

@@ -4,9 +4,7 @@
 //! Out: synced segments, and a snapshot of them for readers.
 //! Never: changes a synced record.
 //!
-//! Unsynced frames stay in memory and are written again after a failure, because a failed sync can discard them. The
-//! log keeps zeros after its records, so that running calls are still recorded when the disk fills up. Retention goes
-//! by the node's own clock.
+//! Retention goes by the node's own clock.
 
 mod carry;
 

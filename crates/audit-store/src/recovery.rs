@@ -2,8 +2,7 @@
 //!
 //! An unreadable end is a torn write unless the file `synced` or a later frame shows that it had been synced.
 //!
-//! The file `synced` is not synced itself, so damage to the very last write before a power failure can pass as a torn
-//! write.
+//! The file `synced` can be outdated after a power failure. So damage to the very last write can pass as a torn write.
 
 use std::io;
 

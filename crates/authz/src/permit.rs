@@ -1,8 +1,8 @@
 //! The proof that something may enter one bus or queue. `put` stores nothing without it.
 //!
-//! One permit takes no decision: that for the hidden bus of schedules, whose runs are decided when they are delivered.
-//! A tidy test allows it only in `routing::put::runs`. The commands that enqueue or move stored messages take no
-//! permit, so their callers must ask for the decision.
+//! Only the permit for the hidden bus of schedules needs no decision. A tidy test allows it only in
+//! `routing::put::runs`. The commands that enqueue or move stored messages take no permit, so their callers must ask
+//! for the decision.
 
 use std::ops::Deref;
 

@@ -1,8 +1,8 @@
 //! How much a permission asks of the policies: an `Allow`, or only that no `Deny` applies.
 //!
-//! A check that is added in a later release asks only that nothing denies it. Stored policies have no `Allow` for it,
-//! and the call's own action stands for one. Where no action can, as for the key of events, new clusters require the
-//! `Allow`, and upgraded clusters require it when their operator says so.
+//! A check that a later release adds asks only that no `Deny` applies, because the call's own action stands for the
+//! `Allow`. No action stands for the key of events. So new clusters require an `Allow` for that key, and upgraded
+//! clusters require it when their operator says so.
 
 use bascule_statemachine::level::Feature;
 use bascule_view::View;

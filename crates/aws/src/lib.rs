@@ -4,10 +4,6 @@
 //! Out: API calls as the authenticated caller; responses in AWS's formats.
 //! Never: a second implementation of an operation.
 //!
-//! Protection against replayed requests is local to a node, and refuses only certain copies. Replicating signatures
-//! would cost a Raft write per request, and TLS already keeps requests private. Limits by address or time would refuse
-//! workers that share a key, or whose clocks differ.
-//!
 //! The endpoint speaks only HTTP/1.1. All SDKs support it, and with one request at a time per connection, the limits on
 //! connections also bound unauthenticated work.
 

@@ -6,6 +6,9 @@
 //!
 //! If `amz-sdk-invocation-id` is signed, a repeat is always refused. If it is unsigned, a repeat is refused only if
 //! that header and `amz-sdk-request` are unchanged. Without the header, no repeat is refused, as in AWS.
+//!
+//! Each node remembers only its own requests. Replicating signatures would cost a Raft write per request, and TLS
+//! already keeps requests private.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;

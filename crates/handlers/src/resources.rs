@@ -24,7 +24,7 @@
 //! 6. In `crates/cli/src/verbs`, copy `destination.rs`, with a flag per field, and add the command in `verbs.rs`.
 //!    `resource/macros.rs` there shows all that `commands!` takes.
 //! 7. Run `./x test`, which names the test tables to extend. Regenerate the CLI's snapshots (`BASCULE_SNAPSHOTS=write`)
-//!    and the references (`BASCULE_BLESS=1`), and update the manual and the changelog.
+//!    and the references (`./x docs --generate`), and update the manual and the changelog.
 //!
 //! `definition` has all that a type can declare. For examples, see registries (another ARN service, a policy), partners
 //! (a type of the management account), schemas (children, versions), webhook sources (secrets, rights on other

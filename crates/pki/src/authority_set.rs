@@ -3,8 +3,8 @@
 //! They are stored as two PEM texts. The certificates are listed newest first. The first key is that of the active CA,
 //! so replacing one file activates another CA.
 //!
-//! The server certificate stays with the oldest CA until that CA is retired, because existing clients trust no other.
-//! Cross-signing would not work with all TLS libraries, because the CA forbids intermediates.
+//! Existing clients trust only an old CA, so it stays until it is retired. Cross-signing would not work with all TLS
+//! libraries, because the CA forbids intermediates.
 
 use rcgen::KeyPair;
 

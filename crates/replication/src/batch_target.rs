@@ -3,7 +3,7 @@
 //! Callers that were just answered usually send their next put at once. Waiting for them makes one large entry instead
 //! of several small ones, and each entry costs a sync and a round trip on every replica.
 //!
-//! A longer wait adds latency and no measurable throughput.
+//! The wait is short, because a longer one adds latency and no measurable throughput.
 
 use crate::limits::{BATCH_WAIT_MIN_CALLS, BATCH_WAIT_MIN_EVENTS};
 

@@ -3,8 +3,6 @@
 //! openraft treats a snapshot as installed as soon as it gets one, and stops the group if rows are missing. We
 //! therefore pass it on only once all rows are on disk. A partial snapshot is kept for a while, so that its transfer
 //! can resume.
-//!
-//! Snapshots use their own connection, so they do not delay heartbeats.
 
 use std::io;
 use std::sync::Arc;

@@ -1,13 +1,4 @@
 //! Matches an event and builds its match stamp, the list of rules and queues that receive it.
-//!
-//! A queue is a direct target only if apply can store its message without decrypting, deciding or trying again. So a
-//! queue target goes through the dispatcher in these cases:
-//!
-//! - The message must be encrypted anew: the target changes the payload or sets a message group, or the queue has its
-//!   own key.
-//! - The delivery can fail: the queue has a size limit, or does not exist.
-//! - The delivery may have to wait: the queue has a delay, or the target is paused or ordered.
-//! - The target is not allowed to send every event, so each delivery must be checked.
 
 use std::sync::Arc;
 

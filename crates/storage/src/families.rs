@@ -1,8 +1,7 @@
 //! The names and settings of the table database's column families.
 //!
-//! Archived events and bodies have their own column families, which are flushed atomically with the group's other rows.
-//! Bodies are not in blob files: their keys only grow, so RocksDB moves a backlog's files between levels without
-//! rewriting them, and the scrub needs no second path. `leftovers` compacts the small files that result.
+//! A group's families are flushed together, atomically. Bodies have a family instead of blob files, so that the scrub
+//! needs no second path. `leftovers` compacts the small files that result.
 
 use bascule_model::uid::GroupId;
 use bascule_statemachine::level::Feature;

@@ -1,4 +1,7 @@
 //! Lists a rule's targets in a match stamp, and marks the queues that the put itself can write.
+//!
+//! Apply writes the message of such a direct target, and cannot decrypt, evaluate policies or try again later. So a
+//! target is not direct if its message must be encrypted anew, or if its delivery can fail, wait or be denied.
 
 use std::sync::Arc;
 

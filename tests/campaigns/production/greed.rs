@@ -10,8 +10,9 @@
 //! - Records and attempts that wait to be written, DNS lookups, forwarders' attempts and a link's memory. Filling them
 //!   needs a stalled disk, name server or link, which delays all accounts by itself.
 //! - Ids of Bascule's own events, and past periods of metrics, which need hours of load.
-//! - Clients of API destinations, OAuth tokens, keys of OIDC providers and lists of client certificates, which need
-//!   more resources than one account may have by default.
+//! - Clients of API destinations, OAuth tokens and keys of OIDC providers, which need more resources than one account
+//!   may have by default.
+//! - Lists of client certificates, which need thousands of certificates from the operator.
 //! - Writes to another node, HTTP connections to targets and counts in progress, which need a load that takes all
 //!   processors.
 

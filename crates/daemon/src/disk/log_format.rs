@@ -1,7 +1,4 @@
 //! Chooses the format of the Raft log. It stays on RocksDB for as long as a build without segments can be put back.
-//!
-//! Release 0.1.0 would call a segment log corrupt. So the node also rewrites the file `keys` in format 2, which 0.1.0
-//! reads first and refuses as unknown.
 
 use std::path::Path;
 use std::{fs, io};

@@ -1,6 +1,4 @@
 //! The node's two async runtimes and their task spawners.
-//!
-//! A single Raft thread would be slightly faster, but a stalled disk would stop its heartbeats.
 
 use std::sync::Arc;
 

@@ -77,6 +77,8 @@ fn first_minute(parts: &[&ArchiveReport], max_bytes: u64) -> u64 {
 }
 
 /// Divides the disk while it is low: what the accounts store, and what is free before all puts are refused.
+///
+/// Dividing the disk at all times would leave part of it unused in a cluster with one busy and one idle account.
 pub(crate) fn share_disk(usage: &mut Usage, account_count: usize, disks: &[DataDisk]) {
     let low = disks.iter().filter(|disk| disk.stage >= DiskPressure::Low);
     let mut rooms: Vec<u64> = low.map(|disk| disk.free_bytes.saturating_sub(disk.refuse_below_bytes)).collect();

@@ -1,7 +1,4 @@
 //! Measures the cluster's usage for this node, and answers the same question from the others.
-//!
-//! The disk is shared between accounts only when it is low. A share of the whole disk would leave part of it unused in
-//! a cluster with one busy and one idle account.
 
 use std::sync::Arc;
 

@@ -1,7 +1,4 @@
 //! Handles low disk space: decides which groups reject events, which nodes should not lead, and which writes continue.
-//!
-//! An audit log that cannot be written counts as a full disk. The node gives up leadership and accepts no shard
-//! entries, so a majority continues without it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -3,10 +3,9 @@
 //! The payload's body is what the target gets, so a queue's message or a dead letter needs no conversion. The run's own
 //! event travels beside it, for the settings that read an event's fields.
 //!
-//! The run's token consists of the schedule and the due time. Keeping all these tokens until they expire would fill
-//! every group's table. So a later run deletes the token of a recorded run, and tells the group at which control index
-//! that run was recorded. The group then refuses runs that were decided before this index, such as those of a paused
-//! former leader. This needs no clock.
+//! Keeping the tokens of all runs until they expire would fill every group's table. So a later run deletes the token of
+//! a recorded run, and tells the group at which control index that run was recorded. The group then refuses runs that
+//! were decided before this index, such as those of a paused former leader. This needs no clock.
 
 use bytes::Bytes;
 use serde::Deserialize;

@@ -1,7 +1,6 @@
 //! Measures an encrypted frame and removes key slots from it, which needs no key. `keyring::frame` defines the layout.
 //!
-//! Sizes for limits and quotas come from `counted_bytes`, never from the length of a frame, which may be compressed. A
-//! frame states its uncompressed length, so that apply can count it without a key.
+//! Sizes for limits and quotas come from `counted_bytes`, never from the length of a frame, which may be compressed.
 
 use bytes::Bytes;
 

@@ -1,9 +1,8 @@
 //! Maintains the epoch of each account and the organization: the control index of the last change that can affect
 //! authorization.
 //!
-//! Apply refuses a write that was authorized under an older epoch, and the node then decides again. Epochs advance by
-//! comparing rows, so no command can forget to advance one. A single epoch for the cluster would make accounts
-//! interfere with each other.
+//! Apply refuses a write that was authorized under an older epoch, and the node then decides again. A single epoch for
+//! the cluster would make accounts interfere with each other.
 
 use std::collections::{BTreeMap, BTreeSet};
 

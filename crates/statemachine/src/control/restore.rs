@@ -1,8 +1,7 @@
 //! Adapts the control rows of a backup to the new cluster that is restored from it.
 //!
 //! A restore keeps only the secrets and ids to which stored rows are bound: the cluster id, the root key, and the key
-//! that hides ordering keys and tokens. The next incarnation number keeps new control indexes and uids above all
-//! earlier ones.
+//! that hides ordering keys and tokens.
 
 use bytes::Bytes;
 

@@ -1,7 +1,6 @@
 //! Keeps each schedule's next run and its lane, and applies what the control leader has run.
 //!
-//! Because the next run is stored, a new leader starts without reading every expression. Apply never computes a cron
-//! time, because two builds may differ in their time zones.
+//! Because the next run is stored, a new leader starts without reading every schedule's expression.
 
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::id;

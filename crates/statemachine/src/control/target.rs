@@ -1,7 +1,7 @@
 //! Applies target commands.
 //!
 //! The end of a pause restarts the age of the waiting events. Subtracting the paused time instead would need a list of
-//! all pauses. Progress on the backlog restarts the age too, or a long backlog would turn into dead letters.
+//! all pauses.
 
 use std::collections::BTreeSet;
 

@@ -3,10 +3,10 @@
 //! A body is a row of `Bodies`, or an archive's row of the same event. Only frames of feature level 3 become bodies, so
 //! older builds never meet one. Other frames stay in their rows.
 //!
-//! An archive counts references only while other rows need its events, so it expires without reading any event. A
-//! second archive keeps its own copy, because sharing would need a count for every archived event. An archive with its
-//! own key keeps a copy too, and so does each message that is encrypted anew. An event that only waits for its first
-//! attempts stays in its row, which is cheaper. `read` puts bodies back, so other crates never see a reference to one.
+//! A second archive keeps its own copy, because sharing would need a count for every archived event. An archive with
+//! its own key keeps a copy too, and so does each message that is encrypted anew. An event that only waits for its
+//! first attempts stays in its row, which is cheaper. `read` puts bodies back, so other crates never see a reference to
+//! one.
 
 use std::ops;
 

@@ -1,8 +1,8 @@
 //! Stores a replay's position together with the events that it appends, so that a new leader neither repeats nor
 //! omits an event.
 //!
-//! A replay stays within each shard group, so a failover needs no deduplication. The price is that events are replayed
-//! in the order of ingestion, not in the order of their times.
+//! A replay stays within each shard group, so that one command can do both. The price is that events are replayed in
+//! the order of ingestion, not in the order of their times.
 
 use bascule_model::uid::{Sequence, Uid};
 

@@ -8,8 +8,7 @@
 //! replay of the Raft log after a crash. A deletion is kept only if the row may be on disk. Readers share the changes
 //! by copy-on-write, so they never block apply.
 //!
-//! The largest group is written in the background when it uses an eighth of `storage.row_memory_mib`, or when all
-//! groups together use half. Apply waits only at the limit itself.
+//! When memory fills up, the largest group is written in the background. Apply waits only at the limit itself.
 
 mod change_map;
 mod group;

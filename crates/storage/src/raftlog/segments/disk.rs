@@ -1,7 +1,7 @@
 //! Implements [`Disk`] on segments: buffers writes, syncs them, reads entries back and removes old segments.
 //!
-//! Entries that are still needed are copied to the end of the log once they fill only a small part of the oldest
-//! segment, or once the log is much larger than its entries. So a quiet group keeps no old files.
+//! Before a segment is removed, its remaining entries are copied to the end of the log. So a quiet group keeps no old
+//! files.
 
 use std::io::{self, ErrorKind};
 use std::sync::OnceLock;

@@ -11,7 +11,7 @@
 //! Raft log libraries do not fit. `raft-engine` 0.4 panics on I/O failures from which it cannot recover, but a node
 //! must survive a full disk. It also handles a damaged end by a fixed mode, while Bascule must first compare that end
 //! with `synced` and the tables. `raft-log` and `raft-wal` hold one group per log, so each group would need its own
-//! sync. `okaywal` and `wal-db` have no index, truncation or purging per group. None of these was measured.
+//! sync. `okaywal` and `wal-db` have no index, truncation or purging per group.
 
 mod checkpoint;
 mod codec;
