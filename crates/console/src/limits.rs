@@ -4,7 +4,7 @@
 pub(crate) const PARAMS_LIMIT_COUNT: usize = 32;
 /// Rows on a page that needs one call in all.
 pub(crate) const PAGE_ROWS: u32 = 50;
-/// Rows on a page that needs one call for each row.
+/// Rows on a page that needs one call for each row. The overview checks this many buses, and as many schedule groups.
 pub(crate) const DETAILED_PAGE_ROWS: u32 = 20;
 /// Events whose attempts the page of a target shows.
 pub(crate) const ATTEMPTS_LIMIT_EVENTS: usize = 10;

@@ -45,6 +45,9 @@ const TARGET_FIELDS: &[&str] = &[
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Write the state of the cluster and of your account's deliveries to a file, without secrets or events
+    ///
+    /// The file has at most 100 buses, 100 alarms, 100 rules per bus and 1,000 rules in all, and the metrics of the
+    /// last hour. Anything that was left out is listed under `Missing`, and the exit code is then 1.
     Bundle(Bundle),
 }
 

@@ -198,7 +198,7 @@ fn watch_progress(meter: &Meter, groups: &Weak<Groups>) {
 fn watch_proposals(meter: &Meter, groups: Weak<Groups>) {
     meter
         .u64_observable_gauge("bascule_raft_pending_bytes")
-        .with_description("Commands that wait for the log of a led shard `group`. A high value means a slow disk.")
+        .with_description("Bytes that wait for the log of a shard `group` at its leader. High means a slow disk.")
         .with_callback(move |observer| {
             let Some(groups) = groups.upgrade() else { return };
             for led in groups.led_groups() {

@@ -116,7 +116,7 @@ impl Evaluator {
             counter
         };
         let failures = counter("bascule_alarm_failures", "Times that an alarm's state or event was not stored.");
-        let dropped = counter("bascule_alarm_events_dropped", "Changes of state whose events were given up.");
+        let dropped = counter("bascule_alarm_events_dropped", "Alarm events that never reached the default bus.");
         Self { ports, failures, dropped }
     }
 

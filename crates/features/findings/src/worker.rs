@@ -121,9 +121,9 @@ impl FindingService {
     #[must_use]
     pub fn new(ports: Ports, meter: &Meter) -> Self {
         let [published, dropped, failures] = [
-            ("bascule_findings_published", "Own findings that this node put on a bus."),
-            ("bascule_findings_dropped", "Own findings that were given up."),
-            ("bascule_findings_failures", "Times that an audit log was not read, or a finding was not stored."),
+            ("bascule_findings_published", "Findings of Bascule's own detectors that this node put on a bus."),
+            ("bascule_findings_dropped", "Findings of Bascule's own detectors that never reached a bus."),
+            ("bascule_findings_failures", "Times that a detector failed to read an audit log or to store a finding."),
         ]
         .map(|(name, meaning)| meter.u64_counter(name).with_description(meaning).build());
         // A metric is exported only once it has a value.

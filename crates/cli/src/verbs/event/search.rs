@@ -32,6 +32,9 @@ pub struct SearchArgs {
     #[arg(long, value_name = "NAME", conflicts_with = "bus")]
     schedule: Option<String>,
     /// Only events with this value, such as `detail.order.id=42`; may be repeated
+    ///
+    /// The value matches as text or as a number. Repeat the flag for several fields, or for several values of one
+    /// field.
     #[arg(long = "field", value_name = "PATH=VALUE", conflicts_with = "pattern")]
     fields: Vec<String>,
     /// Only events that match this pattern: JSON, a file, or `-` for stdin

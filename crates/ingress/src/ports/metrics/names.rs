@@ -153,7 +153,7 @@ metrics! {
         ["bascule_bus_throttled_rules_total", "bascule_rule_throttled_rules_total"];
     InvocationsSentToDlq Count Rule "Failed deliveries that went to a dead-letter queue"
         ["bascule_bus_invocations_sent_to_dlq_total", "bascule_rule_invocations_sent_to_dlq_total"];
-    InvocationsFailedToBeSentToDlq Count Rule "Failed deliveries that missed their dead-letter queue"
+    InvocationsFailedToBeSentToDlq Count Rule "Failed deliveries whose dead-letter queue was unusable"
         ["bascule_bus_invocations_failed_to_be_sent_to_dlq_total", "bascule_rule_invocations_failed_to_be_sent_to_dlq_total"];
     IngestionToInvocationStartLatency Milliseconds Rule "From arrival to the start of the first attempt"
         ["bascule_bus_start_latency_seconds", "bascule_rule_start_latency_seconds"];
@@ -171,7 +171,7 @@ metrics! {
         ["bascule_account_put_successful_calls_total"];
     PutEventsApproximateFailedCount Count Account "PutEvents calls that failed as a whole"
         ["bascule_account_put_failed_calls_total"];
-    PutEventsApproximateThrottledCount Count Account "PutEvents calls that met a rate limit, even in part"
+    PutEventsApproximateThrottledCount Count Account "PutEvents calls that were wholly or partly throttled"
         ["bascule_account_put_throttled_calls_total"];
     PutEventsEntriesCount Count Account "Entries in all PutEvents calls of the account"
         ["bascule_account_put_entries_total"];
