@@ -14,6 +14,15 @@
 //! As in EventBridge, a denied entry fails the whole `PutEvents`, and an invalid target fails the whole `PutTargets`.
 //! The gRPC API fails only the affected entry.
 //!
+//! The differences in `docs/start/eventbridge.md` have these reasons:
+//!
+//! - gRPC refuses a put on a missing bus, so that a typo does not lose events silently.
+//! - A denied delivery waits, so that a role that is deployed a minute late loses nothing.
+//! - Targets in the same account and API destinations need no role, so that a first rule works without IAM set-up.
+//! - A dead letter holds the original event, which can be sent again and needs no second copy.
+//! - A destination's rate limit applies on each node, because nodes do not coordinate each request.
+//! - `User-Agent` names Bascule, because receivers should know who calls.
+//!
 //! In: an authenticated request with `X-Amz-Target: AWSEvents.*`.
 //! Out: a JSON response with the members of the service model, or an error.
 //! Never: decides permissions, or stores a member that would have no effect.

@@ -246,6 +246,10 @@ pub struct Dev {
     pub aws: Option<SocketAddr>,
     /// Stand in for AWS in tests, without protection: accept plain HTTP, made-up credentials and roles, any region, and
     /// `POST /_bascule/reset`. `--aws` may then be any address, and whoever reaches it is the administrator.
+    ///
+    /// The AWS port also serves HTTPS, and refuses requests from web pages. The other listeners stay on loopback.
+    /// `AssumeRole` for a made-up role returns the administrator's credentials. Callers in other regions share the
+    /// emulator's resources. `--set node.region=eu-west-1` fixes the region, for any region other than `us-east-1`.
     #[arg(long)]
     pub emulator: bool,
     /// Override a setting; takes precedence over the environment. Can be repeated.

@@ -80,7 +80,10 @@ pub struct Put {
     /// Events: JSON, a file, or `-` for stdin. Accepts JSON Lines, an array or `{"Entries": [...]}`. Entry fields:
     /// Source, DetailType, Detail, Resources, Time, EventBusName, TraceHeader, Traceparent, Tracestate, OrderingKey,
     /// ClientToken. A file is checked before anything is sent. With a pipe, publishing stops at the first unreadable
-    /// entry
+    /// entry.
+    ///
+    /// `Detail` is an object or a JSON string. `Time` is RFC 3339, or seconds or milliseconds since 1970. A field that
+    /// is `null` counts as absent. An entry can also be a whole event, which gets a new `id`, `account` and `region`.
     #[arg(long, alias = "entries", value_name = "FILE",
         conflicts_with_all = ["source", "detail_type", "detail", "bus", "resources", "time"])]
     file: Option<PathBuf>,

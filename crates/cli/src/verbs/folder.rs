@@ -48,13 +48,39 @@ pub struct Apply {
 /// The options shared by `plan` and `apply`.
 #[derive(Debug, Args)]
 pub struct FolderArgs {
-    /// Folder of `.yaml` files in the format written by `bascule export`
+    /// Folder of `.yaml` files in the format written by `bascule export`.
+    ///
+    /// The next paragraphs list the main sections and their fields. Most fields mean the same as in the API's calls.
+    /// The error for an unknown field lists the allowed fields.
+    ///
+    /// `EventBus`: `Name`, `ReferenceOnly`, `Description`, `KmsKeyIdentifier`, `DeadLetterConfig`, `LogConfig`,
+    /// `AuditFullEvents`, `RegionOnly`, `StoreUncompressed`, `OrderingKeyPath`, `ClientTokenPath`,
+    /// `DeduplicationSeconds`, `Policy`, `Tags`, `Rules`. Each of its `Rules`: `Name`, `Description`, `State`,
+    /// `EventPattern`, `ScheduleExpression`, `RoleArn`, `Tags`, `Targets`. Each of a rule's `Targets`: `Id`, `Arn`,
+    /// `RoleArn`, `RetryPolicy`, `DeadLetterConfig`, `HttpParameters`, `Input`, `InputPath`, `InputTransformer`,
+    /// `SqsParameters`, `KinesisParameters`, `CallSettings`, `Ordered`.
+    ///
+    /// `Connections`: `Name`, `Description`, `KmsKeyIdentifier`, `State`, `AuthParameters`, `Policy`.
+    /// `ApiDestinations`: `Name`, `Description`, `ConnectionArn`, `InvocationEndpoint`, `HttpMethod`,
+    /// `InvocationRateLimitPerSecond`, `CloudEvents`.
+    ///
+    /// `Policies`: `PolicyName`, `Path`, `Description`, `PolicyDocument`, `Tags`. `Roles`: `RoleName`,
+    /// `AssumeRolePolicyDocument`, `MaxSessionDuration`. `Users`: `UserName`, `Identities`. Roles and users also have:
+    /// `Path`, `Description`, `PermissionsBoundary`, `AttachedPolicyArns`, `InlinePolicies`, `Tags`.
+    ///
+    /// `ControlPolicies`: `Name`, `Type`, `Description`, `Content`. `Organization`: `AttachedPolicyArns`.
+    /// `OrganizationalUnits`: `Name`, `ParentId`, `AttachedPolicyArns`. `Accounts`: `Id`, `Name`, `State`, `ParentId`,
+    /// `AttachedPolicyArns`. `Quotas` has one field for each quota, such as `QueuesPerAccount`.
+    ///
+    /// `bascule apply --help` has the fields of `Queues`, and `bascule export --help` names the other sections. To see
+    /// the fields of such a section, create one resource with the CLI and export it.
     dir: PathBuf,
     /// Delete the resources that the folder neither defines nor refers to.
     ///
     /// What a kept resource refers to is kept too, and a bus that is kept this way keeps its rules. A registry or
     /// schedule group stays if the folder has one of its schemas or schedules. Nothing is deleted if a skipped file,
     /// such as `queues.yaml.txt`, seems to hold definitions.
+    /// The registry `discovered-schemas` and its schemas are neither exported nor pruned.
     #[arg(long)]
     prune: bool,
     /// Rewrite all secrets. Use this after changing a secret, because such changes cannot be

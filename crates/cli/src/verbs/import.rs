@@ -42,6 +42,9 @@ pub enum Verb {
     /// SAM's `EventBridgeRule`, `CloudWatchEvent` and `Schedule` events become rules, and `ScheduleV2` events become
     /// schedules.
     ///
+    /// An unquoted `yes`, `no`, `on` or `off` is a boolean only in conditions and boolean properties. Unlike in
+    /// CloudFormation, it stays text elsewhere. In a pattern, `Ref` gives text, except after `numeric` and `exists`.
+    ///
     /// With the output of `describe-stack-resources` or `list-stack-resources`, unnamed resources keep the names that
     /// they have in AWS. The latter shows the account only if the stack has a queue, topic or state machine. Otherwise
     /// give `--source-account` and `--source-region`. If stacks share a logical ID, start the names of each stack's

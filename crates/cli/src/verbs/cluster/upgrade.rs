@@ -19,7 +19,10 @@ use crate::verbs::{CliOutcome, ReadArgs, WriteArgs};
 pub enum Verb {
     /// Show the cluster's feature level and anything that blocks the upgrade
     Status,
-    /// List the stored targets, sources and policies whose outcome changes when the upgrade is finished
+    /// List the stored targets, sources and policies whose outcome changes when the upgrade is finished.
+    ///
+    /// For users and roles, the check tries only typical calls, without a source address or a session policy. It tries
+    /// up to 1,000 different targets of schedules in each account.
     #[command(after_help = "Exit codes: 0 no change was found; 1 there are changes.")]
     Check(ReadArgs),
     /// Enable the new build's features now. You cannot roll back afterwards. By default, they are enabled one day after
