@@ -310,9 +310,9 @@ pub enum Noun {
     Metric(metric::Verb),
     /// Watch the nodes, the queues, and the rates and backlogs of buses or rules.
     ///
-    /// The largest backlogs come first. Large figures are rounded, and `-o wide` shows the exact figures. With `-o
-    /// jsonl`, each screen is one line. Each bus or rule costs one `GetMetricData` call per screen. A part that fails
-    /// or that you may not read is left out with a note. With `--count`, such a part also sets the exit code.
+    /// The largest backlogs come first. Large figures are rounded, and `-o wide` shows the exact figures. With
+    /// `-o jsonl`, each screen is one line. Each bus or rule costs one `GetMetricData` call per screen. A part that
+    /// fails or that you may not read is left out with a note. With `--count`, such a part also sets the exit code.
     Top(top::Top),
     /// Manage schedules, which invoke a target once or repeatedly, in any time zone.
     #[command(subcommand)]
