@@ -13,7 +13,9 @@ pub(crate) const SMALL_BODY_BYTES: usize = 32 * 1_024;
 /// Total size of the request bodies in memory, and separately of the responses that clients have not read yet.
 /// Each account has a share. Further requests get status 503.
 pub(crate) const BODIES_LIMIT_BYTES: usize = 256 * 1_024 * 1_024;
-/// The same for one client address.
+/// The same for one client address. When memory is short, the address that holds the most without having authenticated
+/// loses its largest body. About 250 addresses can displace a sender of 1 MiB on an idle node. Behind a load balancer,
+/// all clients share one address unless `listen.proxy_protocol_from` is set.
 pub(crate) const ADDRESS_BODIES_LIMIT_BYTES: usize = 64 * 1_024 * 1_024;
 /// Difference between the time of a signature and the node's clock.
 pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
@@ -21,7 +23,8 @@ pub(crate) const CLOCK_SKEW_LIMIT_MS: u64 = 300_000;
 pub(crate) const KEY_ID_LIMIT_BYTES: usize = 128;
 /// Signed changes that a node remembers for replay protection, each for 6 minutes. Each account has a share. Further
 /// changes get `ThrottlingException`. Changes whose invocation id is unsigned fill at most half of the limit, and then
-/// pass without being remembered.
+/// pass without being remembered. With an unsigned id, a repeat is refused only if `amz-sdk-invocation-id` and
+/// `amz-sdk-request` are unchanged. A refused repeat gets `RequestReplayed` with status 503.
 pub(crate) const REPLAY_LIMIT_ATTEMPTS: u64 = 500_000;
 /// The same for one user or web identity, including its sessions.
 pub(crate) const REPLAY_ORIGIN_LIMIT_ATTEMPTS: u64 = 50_000;

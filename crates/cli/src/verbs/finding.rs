@@ -35,6 +35,8 @@ pub enum Verb {
     /// Put findings in ASFF or OCSF on the default bus; exits with 1 if any is refused
     Import {
         /// Objects, an array of them, or `{"Findings":[…]}`: JSON, a file, or `-` for stdin
+        ///
+        /// The output of `aws securityhub get-findings` and the events of Security Hub also work.
         file: PathBuf,
         /// Check the findings without storing them
         #[arg(long)]

@@ -21,9 +21,9 @@ use crate::verbs::{CliContext, CliOutcome};
 enum Format {
     /// A file with one CloudTrail record per line
     Jsonl,
-    /// A folder of gzipped files, laid out like a CloudTrail bucket
+    /// A folder of gzipped files, laid out like a CloudTrail bucket, without digest files
     Cloudtrail,
-    /// A file with one OCSF API Activity event per line
+    /// A file with one OCSF 1.3.0 API Activity event per line, with the record in `raw_data`
     Ocsf,
     /// A file with one record per line as it is stored, with Bascule's own names and error codes
     Stored,
@@ -32,7 +32,7 @@ enum Format {
 /// The options of `audit export`.
 #[derive(Debug, Args)]
 pub struct ExportArgs {
-    /// The file or folder to create, or `-` for stdout
+    /// The file or folder to create, or `-` for stdout. It must not exist, and only you can read it
     path: PathBuf,
     /// What to write
     #[arg(long = "format", value_name = "FORMAT", value_enum, default_value_t = Format::Jsonl)]
