@@ -2,7 +2,14 @@
 
     python3 examples/python/put_with_failover.py us-east-1 eu-west-1
 
-The arguments are profiles in ~/.aws/config. Each has its own `region`, `endpoint_url`, `ca_bundle` and credentials.
+The arguments are profiles in ~/.aws/config. Each looks like this:
+
+    [profile eu-west-1]
+    region = eu-west-1
+    endpoint_url = https://eu1.example:6471
+    ca_bundle = /etc/bascule/eu-west-1.pem
+    aws_access_key_id = ...
+    aws_secret_access_key = ...
 """
 
 import json

@@ -6,6 +6,7 @@
 
 image:
   # Required: where you pushed the image. No public registry has it.
+  # `/var/lib/dpkg/status.d` in the image lists the Debian packages that its files come from.
   repository: ""
   # Defaults to the chart's version.
   tag: ""
@@ -31,6 +32,7 @@ replicas: 3
 # - A pod without a node listens on port 6479, with mutual TLS under that CA. The cluster itself does not trust that CA.
 # - Pod 0 creates the cluster only if it is empty and all other pods prove that they are empty too.
 # - Pod 0 sends a join token to each new pod. A pod that has lost its node waits for `/etc/bascule/replace`.
+#   That script refuses if the pod still has its node, or if a group has no majority.
 formCluster: true
 
 # The text of basculed.toml; see docs/reference/configuration.md. It is stored in an annotation of each pod, so put no secret here.

@@ -65,8 +65,8 @@ pub enum Verb {
     Resume(NodeArgs),
     /// Restart nodes one at a time, draining each and waiting for it to recover
     ///
-    /// Without `--command` or `--by-hand`, this only prints the order. A restart does not begin while a node that the
-    /// majority needs stays drained. Resume that node, or list it first in `--nodes`.
+    /// A restart does not begin while a node that the majority needs stays drained. Resume that node, or list it first
+    /// in `--nodes`.
     Restart(restart::Restart),
     /// Move a node's replicas away and remove it permanently; without `--yes`, only show the plan
     ///
@@ -82,6 +82,9 @@ pub enum Verb {
     ///
     /// The command needs `authority.key` in `tls.folder`, because it replaces the cluster CA. If it is interrupted, the
     /// node refuses to start until you run it again with `--yes`.
+    ///
+    /// The command refuses on a node that is damaged, is being repaired, was removed, or never received data. Recover
+    /// another node then, or restore a backup.
     Recover(recover::Recover),
     /// Replace the root key, the cluster CA or the node certificates while the cluster runs
     #[command(subcommand)]

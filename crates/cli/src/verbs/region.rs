@@ -30,16 +30,28 @@ pub enum Verb {
 #[derive(Debug, Subcommand)]
 pub enum LinkVerb {
     /// Create a link to another region, and print the token with which that region accepts it
+    ///
+    /// In settings files, an entry of `RegionLinks` has `Name`, `Endpoints`, `Accounts`, `Buses`, `MaxEventsPerSecond`
+    /// and `MaxEventAgeSeconds`. `Name` is the other region.
     Create(create::Create),
     /// Accept events from the region that issued a link token, or pair with it again
+    ///
+    /// If the acceptance exists, only the settings that you give change. A refused token changes nothing.
+    ///
+    /// In settings files, an entry of `RegionAcceptances` has `Name`, `Accounts`, `Buses`, `EventPattern` and
+    /// `MaxEventsPerSecond`. `Name` is the other region.
     Accept(accept::Accept),
     /// List the links in both directions, with their health and backlog
+    ///
+    /// An error is marked `earlier:` once the link is up and no event from the time of the error still waits.
     List(ReadArgs),
     /// Show the settings and status of both directions with a region
     Describe(show::Describe),
     /// Update one direction; omitted settings stay unchanged
     Update(update::Update),
     /// Stop events to and from a region; they wait at the sender
+    ///
+    /// If one direction fails, the other direction is still changed. The same holds for `resume` and `revoke`.
     Pause(controls::Control),
     /// End a pause
     Resume(controls::Control),

@@ -90,7 +90,8 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("listen.proxy_protocol_from", Texts, Value("")).about(
         "The addresses or ranges of load balancers that send the PROXY protocol, version 1 or 2, to `listen.grpc`, \
          `listen.aws`, `listen.console` and `listen.region`. A connection from them must start with its header, and \
-         policies, audit records and limits then use the address in it.",
+         policies, audit records and limits then use the address in it. If the header names no client, as in a health \
+         check, the load balancer's address counts. `bascule_connections_refused_total` counts invalid headers.",
     ),
     ConfigKey::new("listen.admin", Address, Value("127.0.0.1:6472")).about(
         "The listen address for `/healthz`, `/readyz` and `/metrics`. By default it uses plain HTTP \
@@ -196,11 +197,15 @@ pub const KEYS: &[ConfigKey] = &[
         "The public half of the recovery key, as `basculed recovery-key create` prints it. The private half then \
          opens this node's backups and sealed files. Give all nodes the same one.",
     ),
-    ConfigKey::new("seal.provider", Text, Unset)
-        .about("The name of a provider in `keys.providers` that seals the key files. A start waits for it."),
+    ConfigKey::new("seal.provider", Text, Unset).about(
+        "The name of a provider in `keys.providers` that seals the key files. A start waits for the provider. With \
+         `accounts = []`, the provider serves only the seal. Each node creates a key there, labelled \
+         `bascule-seal-ID`, and needs the same permissions as for customer-managed keys. Nodes can have different \
+         seals. To get a new key, define the provider again under another name.",
+    ),
     ConfigKey::new("seal.secret_file", Path, Unset).about(
         "In place of a provider: a file with at least 32 random characters, which systemd or Kubernetes supplies at \
-         each start.",
+         each start. The commands `init`, `join`, `issue`, `renew`, `revoke`, `recover` and `doctor` need it too.",
     ),
     ConfigKey::new("seal.previous_secret_file", Path, Unset)
         .about("For one start with a new seal: the earlier secret or, if the earlier seal is lost, the recovery key."),
@@ -215,7 +220,8 @@ pub const KEYS: &[ConfigKey] = &[
          backlog beyond it moves to disk. Durability does not depend on it.",
     ),
     ConfigKey::new("storage.scrub_mib_per_second", Count(0, 1_024), Value("4")).unit("MiB per second").about(
-        "How fast the scrub reads the node's files to find damage before the data is needed. 0 turns the scrub off.",
+        "How fast the scrub reads the node's files to find damage before the data is needed. 0 turns the scrub off. \
+         The scrub skips the history of events and stored metrics. Damage there loses only those records.",
     ),
     ConfigKey::new("storage.scrub_pause_ms", Count(100, 2_592_000_000), Value("60000"))
         .unit("milliseconds")
@@ -373,7 +379,9 @@ pub const KEYS: &[ConfigKey] = &[
         .about("The domains, addresses and ranges that are called directly. A domain includes all names below it."),
     ConfigKey::new("proxy.names", Texts, Value("")).about(
         "The domains whose names the proxy gets and looks up. The node cannot check their addresses, so the proxy must. \
-         For all other hosts, the proxy gets an address that the node has looked up and checked.",
+         For all other hosts, the proxy gets an address that the node has looked up and checked. \
+         A destination without TLS always needs a checked address. The metadata services of EC2 and ECS are never \
+         called through the proxy.",
     ),
     ConfigKey::new("kubernetes.api_url", Text, Unset).about(
         "The API server, usually `https://kubernetes.default.svc`. The node gets the keys of the cluster's own issuer \
