@@ -2,15 +2,15 @@
 
 /// Maximum size of a gRPC request or response.
 pub const MESSAGE_MAX_BYTES: usize = 4 * 1024 * 1024;
-/// Maximum number of field violations, and separately of quota violations, in one status.
+/// Maximum number of invalid fields that one error lists. Exceeded quotas have the same limit.
 pub const VIOLATIONS_MAX_COUNT: usize = 10;
-/// Maximum number of metadata pairs in one status.
+/// Maximum number of metadata pairs in one error.
 pub const METADATA_MAX_COUNT: usize = 16;
-/// Longest text of one detail; the rest is cut off.
+/// Longest text of one detail of an error; the rest is cut off.
 pub const DETAIL_TEXT_MAX_BYTES: usize = 256;
-/// Longest message of a status; the rest is cut off.
+/// Longest message of an error; the rest is cut off.
 pub const MESSAGE_TEXT_MAX_BYTES: usize = 512;
-/// Maximum total text in a status's details. The base64 details and the percent-encoded message share the trailers,
+/// Maximum total text in an error's details. The base64 details and the percent-encoded message share the trailers,
 /// which some gRPC libraries limit to 8 KiB.
 pub const DETAILS_TEXT_MAX_BYTES: usize = 4_800;
 
@@ -21,11 +21,11 @@ pub const CONTEXT_NAME_MAX_CHARS: usize = 64;
 /// Maximum size of a file with certificates or a key.
 pub const PEM_FILE_MAX_BYTES: usize = 1024 * 1024;
 
-/// Longest time to open a connection.
+/// Longest time that the Rust client takes to open a connection.
 pub const CONNECT_MAX_MS: u64 = 5_000;
-/// Default deadline of one attempt.
+/// The Rust client's default deadline for one attempt of a call.
 pub const ATTEMPT_DEADLINE_MS: u64 = 10_000;
-/// Default deadline of a call, including all attempts.
+/// The Rust client's default deadline for a call, including all attempts.
 pub const CALL_DEADLINE_MS: u64 = 30_000;
 /// Longest deadline of one attempt that a caller may ask for.
 pub const ATTEMPT_DEADLINE_MAX_MS: u64 = 60_000;
@@ -38,19 +38,19 @@ pub const KEEPALIVE_TIMEOUT_MS: u64 = 10_000;
 
 /// Timeout for connecting to one node before trying the next.
 pub const ENDPOINT_CONNECT_MAX_MS: u64 = 1_000;
-/// Initial backoff for a failed node; it doubles with each failure.
+/// How long the client first avoids a node that failed. The time doubles with each failure.
 pub const ENDPOINT_REST_FIRST_MS: u64 = 250;
-/// Maximum backoff for a failed node.
+/// Longest time for which the client avoids a node that failed.
 pub const ENDPOINT_REST_MAX_MS: u64 = 4_000;
 
-/// How long puts avoid an unavailable region at first; it doubles with each failed trial.
+/// How long the client's puts first avoid an unavailable region. The time doubles with each failed trial.
 pub const REGION_REST_FIRST_MS: u64 = 1_000;
 /// Longest time for which puts avoid an unavailable region.
 pub const REGION_REST_MAX_MS: u64 = 16_000;
 /// How long all puts to a region must end with an unknown outcome before the region counts as unavailable.
 pub const REGION_UNKNOWN_MAX_MS: u64 = 5_000;
 
-/// Maximum concurrent calls of one publisher. Further entries are queued and batched.
+/// Maximum concurrent calls of one publisher of the Rust client. Further events are queued and batched.
 pub const PUBLISHER_OPEN_MAX_CALLS: usize = 16;
 /// How long a publisher uses PutEvents after its stream to a node has ended or was refused.
 pub const PUT_STREAM_REOPEN_MS: u64 = 5_000;
@@ -59,15 +59,15 @@ pub const PUBLISHER_WAITING_MAX_ENTRIES: usize = 1_024;
 /// Maximum size of a buffered publisher's events that have no result yet. Callers wait when it is reached.
 pub const PUBLISHER_PENDING_MAX_BYTES: usize = 32 * 1024 * 1024;
 
-/// The maximum number of attempts, including the first.
+/// Maximum number of attempts of one call by the client, including the first.
 pub const ATTEMPTS_MAX_COUNT: u32 = 4;
-/// How many more rounds a put gets once an attempt has had an unknown outcome. Their pauses outlast an election.
+/// Extra rounds of retries for a put after an unknown outcome. Their pauses outlast a leader election.
 pub const RESOLVE_ROUNDS_COUNT: u32 = 3;
 /// How long after the start of a put's attempt a client can still learn what the attempt stored.
 pub const RESOLVE_MAX_MS: u64 = 90_000;
-/// How long a put that could go to another region tries to learn that.
+/// How long the client tries to learn what an attempt stored, if the put could go to another region.
 pub const REGION_RESOLVE_MAX_MS: u64 = 2_000;
-/// Longest wait before the second attempt; it doubles from there.
+/// Longest wait before a call's second attempt. The wait doubles with each further attempt.
 pub const BACKOFF_FIRST_MS: u64 = 100;
 /// Maximum backoff between attempts.
 pub const BACKOFF_MAX_MS: u64 = 5_000;
@@ -77,7 +77,7 @@ pub const RETRY_AFTER_MAX_MS: u64 = 20_000;
 pub const SUBSCRIBE_CREDITS_DEFAULT_COUNT: u32 = 10;
 /// Maximum number of outstanding messages on one Subscribe stream.
 pub const SUBSCRIBE_CREDITS_MAX_COUNT: u32 = 1_000;
-/// Maximum number of messages that a subscription buffers beyond its credit. Each reconnect can add one.
+/// Maximum messages that a subscription buffers beyond those it asked for. Each reconnect can add one.
 pub const SUBSCRIBE_SPARE_MAX_COUNT: u32 = 10;
 /// Maximum number of unconfirmed acks, nacks and extends per subscription. Further ones wait.
 pub const SUBSCRIBE_UNANSWERED_MAX_COUNT: usize = 256;
@@ -85,25 +85,25 @@ pub const SUBSCRIBE_UNANSWERED_MAX_COUNT: usize = 256;
 pub const SUBSCRIBE_STATUS_MAX_COUNT: usize = 8;
 /// How long a stream may be quiet before its node is checked, or before a closing stream is dropped.
 pub const SUBSCRIBE_QUIET_MS: u64 = 2_000;
-/// A subscription leaves a node that does not answer that check within this time.
+/// How long a subscription waits for a quiet node to answer a check, before it moves to another node.
 pub const SUBSCRIBE_PROBE_MAX_MS: u64 = 4_000;
 /// Deadline of one attempt to extend, return or delete a message.
 pub const SUBSCRIBE_CALL_MAX_MS: u64 = 3_000;
-/// Pause before such an attempt is repeated.
+/// Pause before an attempt to extend, return or delete a message is repeated.
 pub const SUBSCRIBE_RETRY_MS: u64 = 250;
 /// Maximum concurrent calls that extend or return the buffered messages of one subscription.
 pub const SUBSCRIBE_OPEN_MAX_CALLS: usize = 16;
 /// How often a subscription checks the timeouts of its buffered messages.
 pub const SUBSCRIBE_TICK_MS: u64 = 100;
-/// A longer gap between two such checks means that the process was stalled.
+/// If two checks of those timeouts are further apart than this, the client assumes that its process was stalled.
 pub const SUBSCRIBE_STALL_MS: u64 = 1_000;
-/// The shortest time without a reader after which buffered messages return to the queue.
+/// How long a subscription keeps buffered messages at least while nobody reads them. They then return to the queue.
 pub const SUBSCRIBE_IDLE_MIN_MS: u64 = 5_000;
 /// How long a dropped subscription may take to close.
 pub const SUBSCRIBE_CLOSE_MAX_MS: u64 = 5_000;
-/// The most that an extension adds to the visibility timeout.
+/// The most that a consumer adds to a message's visibility timeout in one extension.
 pub const EXTENSION_MARGIN_MAX_S: u32 = 30;
-/// By default, a message in progress is extended for this long.
+/// How long a consumer keeps extending the visibility timeout of a message in progress, by default.
 pub const EXTENSION_DEFAULT_S: u64 = 3_600;
 /// By default, a consumer that stops waits this long for its handlers.
 pub const DRAIN_DEFAULT_S: u64 = 30;
@@ -113,15 +113,15 @@ pub const REASON_MAX_CHARS: usize = 63;
 /// Maximum size of the metadata of an error status. Part of the released client API.
 pub const STATUS_MAX_BYTES: usize = 8 * 1024;
 
-/// Maximum number of values in one decoded document.
+/// Maximum number of values in a request that is decoded from JSON.
 pub const JSON_VALUES_MAX_COUNT: usize = 1_000_000;
 /// Maximum length of an invalid value quoted in an error.
 pub const JSON_FOUND_MAX_CHARS: usize = 64;
 /// Maximum length of a decoding error message; the rest is truncated.
 pub const JSON_ERROR_MAX_CHARS: usize = 512;
-/// Maximum edit distance between an unknown name and a suggestion.
+/// Maximum edit distance between a mistyped name and the name that an error suggests.
 pub const JSON_SUGGESTION_MAX_EDITS: usize = 3;
-/// Maximum nesting of flattened messages.
+/// Maximum nesting of messages whose fields appear directly in their parent's JSON object.
 pub const JSON_FLATTEN_MAX_DEPTH: usize = 4;
 
 const _: () = assert!(ATTEMPT_DEADLINE_MS <= CALL_DEADLINE_MS);

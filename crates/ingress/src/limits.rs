@@ -84,7 +84,7 @@ pub const OPEN_PUTS_MAX_BYTES: usize = 32 * 1_048_576;
 pub const OPEN_PUTS_MIN_BYTES: usize = 2 * 1_048_576;
 /// What each put adds to the size of the puts in progress, besides its content.
 pub const PUT_CALL_COST_BYTES: usize = 4_096;
-/// What each account may still put on a node that is overloaded because its storage or delivery is behind.
+/// KiB per second that each account may still put on a node whose storage or delivery is overloaded.
 pub const LAGGING_ACCOUNT_KIB_PER_SECOND: u32 = 256;
 /// Retry delay suggested to clients when a disk is nearly full, which takes longer to fix.
 pub const FULL_RETRY_MS: u64 = 5_000;

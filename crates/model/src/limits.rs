@@ -8,11 +8,11 @@ pub const BUS_NAME_LIMIT_CHARS: usize = 256;
 pub const NAME_LIMIT_CHARS: usize = 64;
 /// Maximum length of a queue name, as in SQS.
 pub const QUEUE_NAME_LIMIT_CHARS: usize = 80;
-/// Maximum length of a zone's name.
+/// Maximum length of the name of a node's zone.
 pub const ZONE_NAME_LIMIT_CHARS: usize = 64;
 /// Maximum nodes in a cluster, including joining and leaving ones. Every node connects to every other.
 pub const CLUSTER_NODES_LIMIT_COUNT: u32 = 64;
-/// Maximum number of outstanding join tokens.
+/// Maximum number of open join tokens, with which new nodes join the cluster.
 pub const JOIN_TOKENS_LIMIT_COUNT: u32 = 64;
 /// Minimum lifetime of a join token.
 pub const JOIN_TOKEN_MIN_SECONDS: u32 = 60;
@@ -34,23 +34,23 @@ pub const TAGS_LIMIT_COUNT: usize = 50;
 pub const TAG_KEY_LIMIT_CHARS: usize = 128;
 /// Maximum length of a tag's value.
 pub const TAG_VALUE_LIMIT_CHARS: usize = 256;
-/// Upper bound of the targets-per-rule quota, since each matched event visits every target.
+/// Highest value of the quota on targets per rule. Each matched event visits every target.
 pub const RULE_TARGETS_LIMIT_COUNT: u32 = 100;
-/// Upper bound of the quotas on buses, rules, queues, connections and destinations. Each uses memory on every node.
+/// Highest value of the quotas on rules per bus, and on buses, queues, connections and destinations per account.
 pub const QUOTA_LIMIT_COUNT: u32 = 1_000_000;
-/// Upper bound of a redrive policy's receive count.
+/// Highest maximum receive count of a queue's redrive policy.
 pub const RECEIVES_LIMIT_COUNT: u32 = 1_000;
-/// Upper bound of a queue's message limit.
+/// Highest limit that a queue can have on its number of messages.
 pub const QUEUE_MESSAGES_LIMIT_COUNT: u64 = 1_000_000_000_000;
-/// Upper bound of a queue's size limit.
+/// Highest limit that a queue can have on the total size of its messages.
 pub const QUEUE_LIMIT_BYTES: u64 = 1 << 50;
 /// Maximum length of a schedule expression.
 pub const SCHEDULE_LIMIT_CHARS: usize = 256;
-/// Maximum length of a key's identifier.
+/// Maximum length of the name or ARN by which a request names an encryption key.
 pub const KEY_IDENTIFIER_LIMIT_CHARS: usize = 2_048;
 /// Maximum length of a target's constant input or input template.
 pub const INPUT_LIMIT_CHARS: usize = 8_192;
-/// Maximum length of an input path.
+/// Maximum length of a target's input path.
 pub const INPUT_PATH_LIMIT_CHARS: usize = 256;
 /// Maximum variables (input paths) in a target's input transformer.
 pub const INPUT_PATHS_LIMIT_PATHS: usize = 100;
@@ -60,7 +60,7 @@ pub const HTTP_PARAMETERS_LIMIT_PARAMETERS: usize = 100;
 pub const SIGNING_SECRETS_LIMIT_SECRETS: usize = 2;
 /// Maximum length of a connection's token, JWT or AWS secret.
 pub const LOGIN_TOKEN_LIMIT_CHARS: usize = 8_192;
-/// Maximum length of the audience of a role's token.
+/// Maximum length of the audience of a role token.
 pub const AUDIENCE_LIMIT_CHARS: usize = 256;
 /// Maximum size of a connection's CA certificates.
 pub const CA_CERTIFICATES_LIMIT_BYTES: usize = 32_768;
@@ -72,25 +72,25 @@ pub const SIGNING_SECRET_MIN_CHARS: usize = 32;
 pub const SIGNING_SECRET_LIMIT_CHARS: usize = 88;
 /// Maximum length of an API destination's endpoint.
 pub const ENDPOINT_LIMIT_CHARS: usize = 2_048;
-/// Default rate limit of an API destination.
+/// Default rate limit of an API destination, in calls per second.
 pub const DESTINATION_RATE_DEFAULT_PER_SECOND: u32 = 300;
 
 /// Maximum retries of one delivery.
 pub const RETRY_ATTEMPTS_LIMIT_ATTEMPTS: u32 = 185;
-/// Lower bound of a retry policy's maximum event age.
+/// Lowest maximum event age that a target's retry policy can have.
 pub const EVENT_AGE_MIN_SECONDS: u32 = 60;
-/// Upper bound of a retry policy's maximum event age.
+/// Highest maximum event age that a target's retry policy can have.
 pub const EVENT_AGE_LIMIT_SECONDS: u32 = 86_400;
 
 /// Maximum events in one `PutEvents` call.
 pub const PUT_EVENTS_LIMIT_ENTRIES: usize = 10;
-/// The total entry size of a PutEvents call, by EventBridge's formula, must be below this.
+/// Maximum event size: the events of one `PutEvents` call must together be smaller, by EventBridge's formula.
 pub const PUT_EVENTS_LIMIT_BYTES: usize = 1_048_576;
-/// Bytes that a timestamp adds to an entry's size.
+/// Bytes that an event's time adds to its size in that formula.
 pub const ENTRY_TIME_BYTES: usize = 14;
 /// Maximum length of a detail type.
 pub const DETAIL_TYPE_LIMIT_CHARS: usize = 128;
-/// Maximum length of one resource of an entry.
+/// Maximum length of one item in an event's `resources`.
 pub const RESOURCE_LIMIT_CHARS: usize = 2_048;
 /// Maximum length of a trace header.
 pub const TRACE_HEADER_LIMIT_CHARS: usize = 500;
@@ -99,51 +99,51 @@ pub const TRACESTATE_LIMIT_CHARS: usize = 512;
 /// Maximum members of a `tracestate`.
 pub const TRACESTATE_LIMIT_MEMBERS: usize = 32;
 
-/// Maximum entries in a PutTargets or RemoveTargets call.
+/// Maximum targets in one `PutTargets` or `RemoveTargets` call.
 pub const TARGETS_CALL_LIMIT_ENTRIES: usize = 10;
 
 /// Maximum visibility timeout of a queue's message.
 pub const VISIBILITY_LIMIT_SECONDS: u32 = 43_200;
 /// Default visibility timeout of a queue's message.
 pub const VISIBILITY_DEFAULT_SECONDS: u32 = 30;
-/// Minimum time for which a queue keeps a message.
+/// Minimum retention period of a queue: how long it keeps a message.
 pub const RETENTION_MIN_SECONDS: u32 = 60;
-/// Maximum time for which a queue keeps a message.
+/// Maximum retention period of a queue.
 pub const RETENTION_LIMIT_SECONDS: u32 = 1_209_600;
-/// Default time for which a queue keeps a message.
+/// Default retention period of a queue.
 pub const RETENTION_DEFAULT_SECONDS: u32 = 345_600;
 
-/// Maximum length of a role's or user's name (`reference_iam-quotas`).
-pub const PRINCIPAL_NAME_LIMIT_CHARS: usize = 64;
-/// Maximum length of a managed or inline policy's name (`reference_iam-quotas`).
-pub const POLICY_NAME_LIMIT_CHARS: usize = 128;
-/// Maximum length of a path, including slashes (`reference_iam-quotas`).
-pub const PATH_LIMIT_CHARS: usize = 512;
-/// Maximum length of a role's, user's or policy's description (`API_CreateRole`, `API_CreatePolicy`).
-pub const PRINCIPAL_DESCRIPTION_LIMIT_CHARS: usize = 1_000;
-/// Lower bound of a role's maximum session duration (`API_CreateRole`).
-pub const SESSION_MIN_SECONDS: u32 = 3_600;
-/// Upper bound of a role's maximum session duration (`API_CreateRole`).
-pub const SESSION_LIMIT_SECONDS: u32 = 43_200;
-/// Maximum roles per account (`reference_iam-quotas`).
-pub const ACCOUNT_ROLES_LIMIT_COUNT: u32 = 1_000;
+/// Maximum length of a role's or user's name.
+pub const PRINCIPAL_NAME_LIMIT_CHARS: usize = 64; // reference_iam-quotas
+/// Maximum length of a managed or inline policy's name.
+pub const POLICY_NAME_LIMIT_CHARS: usize = 128; // reference_iam-quotas
+/// Maximum length of the path of a user, role or policy, including slashes.
+pub const PATH_LIMIT_CHARS: usize = 512; // reference_iam-quotas
+/// Maximum length of a role's, user's or policy's description.
+pub const PRINCIPAL_DESCRIPTION_LIMIT_CHARS: usize = 1_000; // API_CreateRole, API_CreatePolicy
+/// Lower bound of a role's maximum session duration.
+pub const SESSION_MIN_SECONDS: u32 = 3_600; // API_CreateRole
+/// Upper bound of a role's maximum session duration.
+pub const SESSION_LIMIT_SECONDS: u32 = 43_200; // API_CreateRole
+/// Maximum roles per account.
+pub const ACCOUNT_ROLES_LIMIT_COUNT: u32 = 1_000; // reference_iam-quotas
 /// Maximum validators per account.
 pub const ACCOUNT_VALIDATORS_LIMIT_COUNT: u32 = 1_000;
 /// Maximum log policies per account.
 pub const ACCOUNT_LOG_POLICIES_LIMIT_COUNT: u32 = 100;
-/// Maximum log deliveries per account, and as many sources and destinations.
+/// Maximum log deliveries per account. Their sources and their destinations each have the same limit.
 pub const ACCOUNT_LOG_DELIVERIES_LIMIT_COUNT: u32 = 300;
 /// Maximum log deliveries per bus. One thread per node writes them all.
 pub const BUS_LOG_DELIVERIES_LIMIT_COUNT: usize = 15;
-/// Maximum users per account (`reference_iam-quotas`).
-pub const ACCOUNT_USERS_LIMIT_COUNT: u32 = 5_000;
+/// Maximum users per account.
+pub const ACCOUNT_USERS_LIMIT_COUNT: u32 = 5_000; // reference_iam-quotas
 /// Maximum webhook sources per account.
 pub const ACCOUNT_WEBHOOK_SOURCES_LIMIT_COUNT: u32 = 500;
 /// Maximum alarms per account.
 pub const ACCOUNT_ALARMS_LIMIT_COUNT: u32 = 500;
 /// The default length of an alarm's period.
 pub const ALARM_PERIOD_DEFAULT_S: u32 = 60;
-/// How many spreads an alarm's band reaches to each side by default.
+/// Default width of an alarm's band of usual values to each side, in spreads (a measure of variation).
 pub const ALARM_BAND_DEFAULT_SPREADS: u32 = 4;
 /// How many earlier periods an alarm's band is computed from by default.
 pub const ALARM_HISTORY_DEFAULT_PERIODS: u32 = 30;
@@ -151,38 +151,38 @@ pub const ALARM_HISTORY_DEFAULT_PERIODS: u32 = 30;
 pub const ACCOUNT_ARCHIVES_LIMIT_COUNT: u32 = 100;
 /// Maximum log groups per account. A log group can have any size.
 pub const ACCOUNT_LOG_GROUPS_LIMIT_COUNT: u32 = 2_000;
-/// Maximum managed policies per account (`reference_iam-quotas`).
-pub const ACCOUNT_POLICIES_LIMIT_COUNT: u32 = 1_500;
-/// Maximum versions of a managed policy (`reference_iam-quotas`). Also applies to control policies, which have only one
-/// version in AWS.
-pub const POLICY_VERSIONS_LIMIT_COUNT: usize = 5;
+/// Maximum managed policies per account.
+pub const ACCOUNT_POLICIES_LIMIT_COUNT: u32 = 1_500; // reference_iam-quotas
+/// Maximum versions of a managed policy. Also applies to control policies, which have only one version in
+/// AWS.
+pub const POLICY_VERSIONS_LIMIT_COUNT: usize = 5; // reference_iam-quotas
 /// The name of that limit in errors.
 pub const POLICY_VERSIONS_LIMIT_NAME: &str = "versions of a managed policy";
-/// Maximum managed policies attached to a role or user (`reference_iam-quotas`).
-pub const PRINCIPAL_ATTACHED_LIMIT_COUNT: usize = 10;
+/// Maximum managed policies attached to a role or user.
+pub const PRINCIPAL_ATTACHED_LIMIT_COUNT: usize = 10; // reference_iam-quotas
 /// Maximum certificate identities per user. Specific to Bascule; allows old and new names during a migration.
 pub const USER_IDENTITIES_LIMIT_COUNT: usize = 5;
-/// Maximum access keys per user, including disabled ones (`reference_iam-quotas`).
-pub const USER_ACCESS_KEYS_LIMIT_COUNT: u32 = 2;
-/// Minimum length of an access key id (`API_UpdateAccessKey`).
-pub const ACCESS_KEY_ID_MIN_CHARS: usize = 16;
-/// Maximum length of an access key's id (`API_UpdateAccessKey`).
-pub const ACCESS_KEY_ID_LIMIT_CHARS: usize = 128;
+/// Maximum access keys per user, including disabled ones.
+pub const USER_ACCESS_KEYS_LIMIT_COUNT: u32 = 2; // reference_iam-quotas
+/// Minimum length of an access key id.
+pub const ACCESS_KEY_ID_MIN_CHARS: usize = 16; // API_UpdateAccessKey
+/// Maximum length of an access key's id.
+pub const ACCESS_KEY_ID_LIMIT_CHARS: usize = 128; // API_UpdateAccessKey
 /// Maximum length of a certificate identity, from SPIFFE-ID, section 2.3.
 pub const IDENTITY_LIMIT_CHARS: usize = 2_048;
-/// Maximum length of a role's trust policy, excluding whitespace (`reference_iam-quotas`).
-pub const TRUST_LIMIT_CHARS: usize = 2_048;
-/// Maximum length of a managed identity policy, excluding whitespace (`reference_iam-quotas`).
-pub const MANAGED_LIMIT_CHARS: usize = 6_144;
-/// Maximum length of all inline policies of a role, excluding whitespace (`reference_iam-quotas`).
-pub const ROLE_INLINE_LIMIT_CHARS: usize = 10_240;
-/// Maximum length of all inline policies of a user, excluding whitespace (`reference_iam-quotas`).
-pub const USER_INLINE_LIMIT_CHARS: usize = 2_048;
-/// Maximum length of a service or resource control policy, including whitespace (`orgs_reference_limits`).
-pub const CONTROL_LIMIT_CHARS: usize = 5_120;
-/// Maximum length of a bus's or queue's policy, or of a log policy, including whitespace (`eb-quota`).
-pub const RESOURCE_POLICY_LIMIT_CHARS: usize = 10_240;
-/// Maximum size of a generic resource's encoded definition.
+/// Maximum length of a role's trust policy, excluding whitespace.
+pub const TRUST_LIMIT_CHARS: usize = 2_048; // reference_iam-quotas
+/// Maximum length of a managed identity policy, excluding whitespace.
+pub const MANAGED_LIMIT_CHARS: usize = 6_144; // reference_iam-quotas
+/// Maximum length of all inline policies of a role, excluding whitespace.
+pub const ROLE_INLINE_LIMIT_CHARS: usize = 10_240; // reference_iam-quotas
+/// Maximum length of all inline policies of a user, excluding whitespace.
+pub const USER_INLINE_LIMIT_CHARS: usize = 2_048; // reference_iam-quotas
+/// Maximum length of a service or resource control policy, including whitespace.
+pub const CONTROL_LIMIT_CHARS: usize = 5_120; // orgs_reference_limits
+/// Maximum length of a bus's or queue's policy, or of a log policy, including whitespace.
+pub const RESOURCE_POLICY_LIMIT_CHARS: usize = 10_240; // eb-quota
+/// Maximum stored size of the settings of one resource, such as an alarm, archive or schema.
 pub const RESOURCE_SPEC_LIMIT_BYTES: usize = 262_144;
 
 /// Maximum schedule groups per account.
@@ -191,13 +191,13 @@ pub const ACCOUNT_SCHEDULE_GROUPS_LIMIT_COUNT: u32 = 500;
 pub const ACCOUNT_SCHEDULES_LIMIT_COUNT: u32 = 2_000_000;
 /// Maximum size of the settings and inputs of all schedules of an account. Every node keeps them in memory.
 pub const ACCOUNT_SCHEDULES_LIMIT_BYTES: u64 = 1 << 30;
-/// Maximum size of a schedule's input. A universal target can have half as much.
+/// Maximum size of a schedule's input. With a universal target, which names an API call, the limit is half of this.
 pub const SCHEDULE_INPUT_LIMIT_BYTES: usize = 256_000;
 /// Maximum stored size of one schedule.
 pub const SCHEDULE_LIMIT_BYTES: u64 = 270_000;
-/// Maximum versions of one schema, or of another generic resource.
+/// Maximum versions of one schema.
 pub const RESOURCE_VERSIONS_LIMIT_COUNT: u32 = 100;
-/// Maximum size of all versions of an account's schemas and other generic resources. Every node holds them in memory.
+/// Maximum total size of all versions of an account's schemas. Every node holds them in memory.
 pub const ACCOUNT_VERSIONS_LIMIT_BYTES: u64 = 32 << 20;
 /// Maximum schema registries per account.
 pub const ACCOUNT_REGISTRIES_LIMIT_COUNT: u32 = 20;
@@ -205,24 +205,24 @@ pub const ACCOUNT_REGISTRIES_LIMIT_COUNT: u32 = 20;
 pub const REGISTRY_SCHEMAS_LIMIT_COUNT: u32 = 250;
 /// Maximum length of a schema's name, as in AWS.
 pub const SCHEMA_NAME_LIMIT_CHARS: usize = 385;
-/// Maximum raw size of a policy document, and of a principal's inline policies combined (`API_PutRolePolicy`).
-pub const DOCUMENT_LIMIT_BYTES: usize = 131_072;
+/// Maximum size with whitespace of a policy, and of all inline policies of one user or role.
+pub const DOCUMENT_LIMIT_BYTES: usize = 131_072; // API_PutRolePolicy
 
-/// Maximum accounts per organization. AWS allows 10 by default and up to 10,000 (`orgs_reference_limits`). This limit
-/// is lower because the cluster row holds per-account counts and is rewritten by every command.
-pub const ORGANIZATION_ACCOUNTS_LIMIT_COUNT: u32 = 1_000;
-/// Maximum units per organization (`orgs_reference_limits`).
-pub const ORGANIZATION_UNITS_LIMIT_COUNT: u32 = 2_000;
-/// Maximum control policies of each type per organization (`orgs_reference_limits`).
-pub const ORGANIZATION_POLICIES_LIMIT_COUNT: u32 = 1_000;
-/// Maximum nesting depth of units, excluding the root (`orgs_reference_limits`).
-pub const UNIT_LIMIT_DEPTH: u32 = 5;
-/// Maximum policies of each type attached to a root, unit or account (`orgs_reference_limits`).
-pub const NODE_ATTACHED_LIMIT_COUNT: usize = 5;
-/// Maximum length of a unit's name (`API_CreateOrganizationalUnit`).
-pub const UNIT_NAME_LIMIT_CHARS: usize = 128;
-/// Maximum length of an account's name (`API_CreateAccount`).
-pub const ACCOUNT_NAME_LIMIT_CHARS: usize = 50;
+/// Maximum accounts per organization. AWS allows 10 by default and up to 10,000. The limit here is lower because every
+/// change of settings rewrites one stored row with counts for all accounts.
+pub const ORGANIZATION_ACCOUNTS_LIMIT_COUNT: u32 = 1_000; // orgs_reference_limits
+/// Maximum organizational units.
+pub const ORGANIZATION_UNITS_LIMIT_COUNT: u32 = 2_000; // orgs_reference_limits
+/// Maximum control policies of each type per organization.
+pub const ORGANIZATION_POLICIES_LIMIT_COUNT: u32 = 1_000; // orgs_reference_limits
+/// Maximum nesting depth of organizational units, excluding the root.
+pub const UNIT_LIMIT_DEPTH: u32 = 5; // orgs_reference_limits
+/// Maximum control policies of each type attached to a root, unit or account.
+pub const NODE_ATTACHED_LIMIT_COUNT: usize = 5; // orgs_reference_limits
+/// Maximum length of an organizational unit's name.
+pub const UNIT_NAME_LIMIT_CHARS: usize = 128; // API_CreateOrganizationalUnit
+/// Maximum length of an account's name.
+pub const ACCOUNT_NAME_LIMIT_CHARS: usize = 50; // API_CreateAccount
 
 /// Maximum length of an invalid value quoted in an error.
 pub const FAULT_VALUE_LIMIT_CHARS: usize = 128;

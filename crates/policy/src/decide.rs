@@ -42,7 +42,7 @@ pub enum Consent {
     /// An identity policy of the same account is enough.
     #[default]
     Either,
-    /// The resource's policy must also allow the request. This applies to role trust policies and key policies.
+    /// The resource's policy must also allow the request. This applies to the trust policies of roles.
     Explicit,
 }
 

@@ -15,5 +15,5 @@ pub const ARCHIVE_PAGE_LIMIT_EVENTS: usize = 5_000;
 /// Maximum bytes of archived events per page. The last event may exceed it.
 pub const ARCHIVE_PAGE_LIMIT_BYTES: usize = 1_900_000;
 
-/// Maximum archives with gaps in the cluster's status.
+/// Maximum number of archives that the cluster's status lists as having gaps.
 pub const INCOMPLETE_ARCHIVES_LIMIT_COUNT: usize = 100;

@@ -2,7 +2,7 @@
 
 use bascule_ingress::limits::STALLED_LIMIT_MS;
 
-/// Default rate of a tail, in events per second.
+/// Default rate of a tail (a live view of a bus's events), in events per second.
 pub const TAIL_DEFAULT_RATE_EVENTS: u32 = 100;
 
 /// Maximum rate of a tail, in events per second.
@@ -14,7 +14,7 @@ pub const TAIL_SKIPPED_INTERVAL_MS: u64 = 1_000;
 /// Bytes that a tail scans without sending an event before it yields to other tasks.
 pub const TAIL_SCAN_LIMIT_BYTES: usize = 64 * 1_024;
 
-/// Interval at which an idle tail rechecks its caller and its bus.
+/// Interval at which an idle tail checks that its caller is still allowed and its bus still exists.
 pub const TAIL_CHECK_INTERVAL_MS: u64 = 10_000;
 
 // Idle streams must wake often enough not to count as stalled.

@@ -6,7 +6,7 @@ pub const LISTED_TRUST_LIMIT_BYTES: usize = 16 * 1_024;
 /// How long a retried CreateAccessKey still returns the secret. Later retries return the key without it.
 pub const SECRET_SHOWN_AGAIN_LIMIT_MS: u64 = 600_000;
 
-/// Maximum actions per simulation.
+/// Maximum actions per policy simulation.
 pub const SIMULATION_LIMIT_ACTIONS: usize = 32;
 
 /// Maximum resources per simulation.
@@ -33,10 +33,10 @@ pub const OIDC_PROVIDERS_LIMIT_COUNT: u32 = 100;
 /// Maximum client IDs of one OIDC provider.
 pub const OIDC_CLIENT_IDS_LIMIT_COUNT: usize = 100;
 
-/// Thumbprints of one OIDC provider.
+/// Maximum thumbprints of one OIDC provider.
 pub const OIDC_THUMBPRINTS_LIMIT_COUNT: usize = 5;
 
-/// Length of an OIDC provider's name or client ID.
+/// Maximum length of an OIDC provider's name or client ID.
 pub const OIDC_NAME_LIMIT_BYTES: usize = 255;
 
 /// Maximum size of the key set stored with an OIDC provider.

@@ -3,10 +3,10 @@
 /// Maximum partners in a cluster.
 pub const PARTNERS_LIMIT_COUNT: u32 = 100;
 
-/// Signing keys of a partner. A signature is tried with each.
+/// Maximum signing keys per partner. A signature is tried with each.
 pub const PARTNER_KEYS_LIMIT_COUNT: usize = 5;
 
-/// Event sources that one account offers. Each new offer makes apply read all of them.
+/// Maximum partner event sources that one account offers. Storing a new offer reads all of them.
 pub const EVENT_SOURCES_LIMIT_COUNT: u32 = 2_000;
 
 /// How long an event source can be pending: two weeks, as in EventBridge.
@@ -15,7 +15,7 @@ pub const OFFER_LIFETIME_LIMIT_SECONDS: u32 = 14 * 24 * 60 * 60;
 /// Maximum events in one `PutPartnerEvents` call.
 pub const PUT_PARTNER_EVENTS_LIMIT_ENTRIES: usize = 20;
 
-/// Length of a partner's id for an event.
+/// Maximum length of a partner's id for an event.
 pub const PARTNER_EVENT_ID_LIMIT_CHARS: usize = 128;
 
 /// How long a repeat of a partner's event is recognized by its id. This outlasts a signature, with a margin for clocks.

@@ -3,13 +3,13 @@
 use bascule_api::limits::SUBSCRIBE_CREDITS_MAX_COUNT;
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STALLED_LIMIT_MS};
 
-/// Pause in a long poll after a group that reported visible messages returned none.
+/// Pause in a long poll after a shard group reported visible messages but returned none.
 pub const RECEIVE_PAUSE_MS: u64 = 100;
 
-/// Waits for a queue's next message. Those of gRPC and the AWS endpoint together fit into one connection to a peer.
+/// Maximum empty queues that an API listener watches for messages. All watches fit into one connection to a node.
 pub const LISTENER_LIMIT_WATCHES: usize = 1_024;
 
-/// How often a queue is polled if its consumer gets none of these.
+/// How often an empty queue is polled if the node cannot watch any more queues.
 pub const UNWATCHED_POLL_MS: u64 = 5_000;
 
 /// Maximum receipt handles per DeleteMessage request.
@@ -21,10 +21,10 @@ pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
 /// Maximum total size of the messages in one response.
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 
-/// Timeout for the first request on a stream.
+/// How long a node waits for the first request on a subscription's stream.
 pub const SUBSCRIBE_START_LIMIT_MS: u64 = 10_000;
 
-/// Maximum unused credits per subscription.
+/// Maximum messages that a subscription can have asked for but not yet received (its credits).
 pub const SUBSCRIBE_LIMIT_CREDITS: u32 = SUBSCRIBE_CREDITS_MAX_COUNT;
 
 /// Maximum receipt handles per request on a stream.
@@ -42,7 +42,7 @@ pub const SUBSCRIBE_PAUSE_LIMIT_MS: u64 = 4_000;
 /// Delay before messages that could not be decrypted become visible again.
 pub const SUBSCRIBE_REDELIVERY_MS: u64 = 4_000;
 
-/// Size of one queue message, and of all messages of one SendMessage call.
+/// Maximum size of one queue message, and of all messages of one SendMessage call.
 pub const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
 
 /// The lowest message size limit that a queue can have.

@@ -42,9 +42,9 @@ pub const HEARTBEAT_INTERVAL_MS: u64 = 1_000;
 pub const SILENCE_LIMIT_MS: u64 = 5_000;
 /// The receiver's HTTP/2 window for one request. A whole transfer fits, so none waits for a round trip.
 pub const STREAM_WINDOW_BYTES: u32 = 2 * 1_024 * 1_024;
-/// Its window for a connection. Half of it per round trip is 40 MB/s at 100 ms.
+/// The receiver's HTTP/2 window for a connection. Half of it per round trip is 40 MB/s at 100 ms.
 pub const CONNECTION_WINDOW_BYTES: u32 = 8 * 1_024 * 1_024;
-/// The memory for the open requests of one region, at one node.
+/// Maximum memory on each node for the incoming transfers from one region.
 pub const REQUESTS_LIMIT_BYTES: usize = 128 * 1_024 * 1_024;
 /// How long a request's body may take to arrive.
 pub const BODY_LIMIT_MS: u64 = 300_000;
@@ -77,16 +77,16 @@ const _: () = assert!(TRANSFER_LIMIT_BYTES <= STREAM_WINDOW_BYTES as usize);
 const _: () = assert!(HELLO_INTERVAL_MS + BACKLOG_LIMIT_MS < CONTACT_LIMIT_MS);
 const _: () = assert!(HELLO_INTERVAL_MS + BACKLOG_LIMIT_MS + HELLO_LIMIT_MS + NODE_LIMIT_MS < HELLO_VALID_MS);
 
-/// Links of a cluster, and also its acceptances.
+/// Maximum region links per cluster. Acceptances have the same limit.
 pub const LINKED_REGIONS_LIMIT_COUNT: u32 = 32;
 
-/// Endpoints of one link.
+/// Maximum endpoints of one link.
 pub const LINK_ENDPOINTS_LIMIT_COUNT: usize = 16;
 
-/// Accounts of one link or acceptance, and also its buses.
+/// Maximum accounts of one link or acceptance. Its buses have the same limit.
 pub const LINK_LIST_LIMIT_COUNT: usize = 100;
 
-/// The highest rate that a link or acceptance can set.
+/// The highest rate that a link or acceptance can set, in events per second.
 pub const LINK_RATE_LIMIT_PER_SECOND: u32 = 1_000_000;
 
 /// The shortest time for which a link can keep its events.
