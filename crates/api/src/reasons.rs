@@ -66,11 +66,11 @@ catalogue! {
     PageTokenInvalid "PAGE_TOKEN_INVALID" InvalidArgument "ValidationException" Never;
     /// The request id was used before for a different request. Use a new id.
     RequestIdReused "REQUEST_ID_REUSED" FailedPrecondition "ValidationException" Never;
-    /// A name, tag or description looks like a secret. Remove the secret from the text. This reason is reserved, and no
-    /// call returns it at present.
+    /// Reserved: no call returns this reason. A name, tag or description that looks like a secret fails with
+    /// `VALIDATION_FAILED`.
     SecretInText "SECRET_IN_TEXT" InvalidArgument "ValidationException" Never;
-    /// The target's address is not allowed for outgoing requests. Use a public address, or ask an operator to allow the
-    /// address in `delivery.allow_private`. This reason is reserved, and no call returns it at present.
+    /// Reserved: no call returns this reason. It stands for a target's address that `delivery.allow_private` does not
+    /// allow.
     TargetAddressRefused "TARGET_ADDRESS_REFUSED" InvalidArgument "ValidationException" Never;
     /// The call has no deadline. Set a deadline on every call except a stream.
     DeadlineMissing "DEADLINE_MISSING" InvalidArgument "ValidationException" Never;
@@ -92,14 +92,12 @@ catalogue! {
     /// An earlier entry with the same ordering key has failed permanently, so this entry was not stored. Correct the
     /// earlier entry, and send both again in order.
     EntryPredecessorFailed "ENTRY_PREDECESSOR_FAILED" FailedPrecondition "InvalidArgument" Never;
-    /// The ARN of an entry's bus has an invalid account id. Correct the ARN. This reason is reserved, and no call
-    /// returns it at present.
+    /// Reserved: no call returns this reason. It stands for an invalid account id in the ARN of an entry's bus.
     EntryAccountInvalid "ENTRY_ACCOUNT_INVALID" InvalidArgument "InvalidAccountIdException" Never;
     /// The entry's source is reserved, because it starts with `aws.` or `bascule.`. Use a source of your own, such as
     /// `com.example.orders`.
     EntrySourceReserved "ENTRY_SOURCE_RESERVED" PermissionDenied "NotAuthorizedForSourceException" Never;
-    /// The caller may not use the entry's detail type. Use a detail type of your own. This reason is reserved, and no
-    /// call returns it at present.
+    /// Reserved: no call returns this reason. It stands for a detail type that the caller may not use.
     EntryDetailTypeReserved "ENTRY_DETAIL_TYPE_RESERVED" PermissionDenied "NotAuthorizedForDetailTypeException" Never;
 
     /// The caller could not be authenticated, and the response gives no details. Check that the credentials are from
@@ -121,8 +119,8 @@ catalogue! {
     BusHasRules "BUS_HAS_RULES" FailedPrecondition "ValidationException" Never;
     /// The rule cannot be deleted, because it has targets. Remove its targets first.
     RuleHasTargets "RULE_HAS_TARGETS" FailedPrecondition "ValidationException" Never;
-    /// The rule belongs to a service. Change the rule through that service. This reason is reserved, and no call
-    /// returns it at present.
+    /// Reserved: no call returns this reason. It stands for a rule that belongs to a service, and Bascule has no such
+    /// rules.
     ManagedRule "MANAGED_RULE" FailedPrecondition "ManagedRuleException" Never;
     /// The resource's state does not allow the operation. Describe the resource to see its state.
     InvalidState "INVALID_STATE" FailedPrecondition "InvalidStateException" Never;
@@ -132,8 +130,8 @@ catalogue! {
     /// The operation is turned off, for example because a webhook source is paused. Ask the resource's owner to turn it
     /// on.
     OperationDisabled "OPERATION_DISABLED" FailedPrecondition "OperationDisabledException" Never;
-    /// The call needs a feature that some nodes may not support yet. Finish the upgrade first. `bascule cluster upgrade
-    /// status` shows which nodes hold it up.
+    /// The call needs a feature that some nodes may not support yet. Finish the upgrade first.
+    /// `bascule cluster upgrade status` shows which nodes hold it up.
     FeatureNotReady "FEATURE_NOT_READY" FailedPrecondition "OperationDisabledException" Never;
     /// The permissions or other state that the call depends on kept changing during the call. Nothing was done, so try
     /// again.
@@ -152,8 +150,8 @@ catalogue! {
     InFlightLimitExceeded "IN_FLIGHT_LIMIT_EXCEEDED" ResourceExhausted "OverLimit" Later;
     /// The caller exceeded a rate limit, or its account has used up a share of the cluster. Wait, and send more slowly.
     Throttled "THROTTLED" ResourceExhausted "ThrottlingException" Later;
-    /// A disk is nearly full. Deleting and consuming still work, so free some space and try again. `bascule cluster
-    /// status` names the node.
+    /// A disk is nearly full. Deleting and consuming still work, so free some space and try again.
+    /// `bascule cluster status` names the node.
     StorageFull "STORAGE_FULL" ResourceExhausted "InternalException" Later;
 
     /// The node cannot keep up with its work. Try again with backoff, preferably on another node.
