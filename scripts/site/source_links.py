@@ -1,6 +1,7 @@
 """An mdBook preprocessor that replaces each link to a file outside `docs/` with that file's path.
 
-Such links work in a checkout, but the site is shipped without the source.
+Such links work in a checkout, but the site is shipped without the source. It also corrects links to `README.md`, which
+mdBook renames to `index.md`.
 """
 
 import json
@@ -19,7 +20,7 @@ def without_source_links(page: str, text: str) -> str:
             return link[0]
         return f"`{path}`" if path.endswith(label.strip("`").rstrip("/")) else f"{label} (`{path}`)"
 
-    return LINK.sub(replace, text)
+    return LINK.sub(replace, text).replace("README.md)", "index.md)")
 
 
 def rewrite(items: list[Any]) -> None:

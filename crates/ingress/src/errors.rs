@@ -43,7 +43,7 @@ pub fn fault(fault: Fault) -> Refusal {
             let reason = match kind {
                 // For an archive, programs written against earlier releases expect the next reason.
                 Kind::Bus if cause == Some(Cause::BusInUse) => Reason::ResourceInUse,
-                Kind::Bus => Reason::BusHasRules,
+                Kind::Bus if cause.is_some() => Reason::BusHasRules,
                 Kind::Rule => Reason::RuleHasTargets,
                 // For these kinds, the only invalid state is being in use.
                 Kind::Connection | Kind::Resource => Reason::ResourceInUse,
@@ -278,5 +278,10 @@ mod tests {
             let refusal = fault(Fault::invalid_state(Kind::Bus, "b", "is in use").because(cause));
             assert_eq!((refusal.reason, refusal.cause), (expected, Some(cause)));
         }
+    }
+
+    #[test]
+    fn conflicting_settings_of_a_bus_do_not_blame_its_rules() {
+        assert_eq!(fault(Fault::invalid_state(Kind::Bus, "b", "cannot have both")).reason, Reason::InvalidState);
     }
 }

@@ -11,7 +11,8 @@ use crate::manual::pages;
 
 const INTRODUCTION: &str = "# Limits\n\nThese limits and intervals are fixed in the programs. The adjustable ones are \
     [quotas](../operate/quotas.md) and [settings](configuration.md#limits).\nThe [calls](calls/README.md) and \
-    [commands](commands/README.md) give the range of each field and flag.\n";
+    [commands](commands/README.md) give the range of each field and flag. The limits of replays, move tasks, findings, webhook \
+    sources, encryption keys and ordering keys are only in their calls.\n";
 /// The crates that users look for first, and their titles.
 const FIRST: [(&str, &str); 2] = [("model", "Resources"), ("api", "Requests")];
 const SIZES: [(u128, &str); 5] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"), (1, "bytes")];
@@ -79,6 +80,9 @@ fn with_unit(name: &str, value: u128) -> String {
         let fits = units.iter().find(|(size, _)| value >= *size && value.is_multiple_of(*size)).or(units.last());
         fits.map_or((value, ""), |(size, unit)| (value / size, *unit))
     };
+    if name.ends_with("_BITS") {
+        return format!("{value:#o}");
+    }
     let word = name.rsplit('_').next().unwrap_or_default().to_lowercase();
     let (value, unit) = match word.as_str() {
         "bytes" if value.is_multiple_of(1_000) && value.trailing_zeros() < 20 => (value, "bytes"),
