@@ -1,4 +1,4 @@
-"""The producer: puts two orders a second on the bus `shop`. Some have a fault, so that the console has cases to explain."""
+"""The producer: puts two orders a second on the bus `shop`. Some have a fault, for the console to explain."""
 
 import itertools
 import time

@@ -3,7 +3,10 @@
 use std::error::Error;
 use std::future::pending;
 
-use bascule_api::client::{Client, ConsumeOptions, Event};
+use bascule_api::client::Client;
+use bascule_api::client::consumer::ConsumeOptions;
+use bascule_api::client::event::Event;
+use bascule_api::v1::QueueMessage;
 use serde_json::{Value, json};
 
 type Failure = Box<dyn Error + Send + Sync>;
@@ -22,7 +25,7 @@ async fn pack(client: &Client, body: &str) -> Result<(), Failure> {
 async fn main() -> Result<(), Failure> {
     let client = &Client::from_env()?;
     let options = ConsumeOptions { concurrency: 4, ..ConsumeOptions::default() };
-    let handler = |message: bascule_api::v1::QueueMessage| async move {
+    let handler = |message: QueueMessage| async move {
         pack(client, &message.body).await.inspect_err(|error| eprintln!("packer: {error}"))
     };
     client.consume("packing", options, handler, pending()).await?;

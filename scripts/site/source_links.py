@@ -18,6 +18,9 @@ def without_source_links(page: str, text: str) -> str:
         label, path = link[1], posixpath.normpath(posixpath.join("docs", posixpath.dirname(page), link[2]))
         if path.startswith("docs/"):
             return link[0]
+        # The name of a test is enough to find it.
+        if re.fullmatch(r"\w+_\w+", label):
+            return f"`{label}`"
         return f"`{path}`" if path.endswith(label.strip("`").rstrip("/")) else f"{label} (`{path}`)"
 
     return LINK.sub(replace, text).replace("README.md)", "index.md)")

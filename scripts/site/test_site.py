@@ -10,6 +10,7 @@ from source_links import without_source_links
         ("[queues](../guides/queues.md#fifo)", "[queues](../guides/queues.md#fifo)"),
         ("the [example](../../examples/a.py#L3)", "the example (`examples/a.py`)"),
         ("[calls](../calls/README.md)", "[calls](../calls/index.md)"),
+        ("[it_works](../../tests/a.rs)", "`it_works`"),
         ("[`a.py`](../../examples/a.py)", "`examples/a.py`"),
     ],
 )

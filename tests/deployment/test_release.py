@@ -12,7 +12,13 @@ from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event,
 def test_the_checksums_cover_every_file(release: Path) -> None:
     checked = {line.removesuffix(": OK") for line in run("sha256sum", "-c", "SHA256SUMS", cwd=release).splitlines()}
     assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
-    assert len(checked) == 6
+    assert len(checked) == 7
+
+
+def test_the_manual_is_a_site_with_search(release_file: ReleaseFile) -> None:
+    names = [name.partition("/")[2] for name in run("tar", "-tf", release_file("*-manual.tar.gz")).splitlines()]
+    assert {"index.html", "troubleshooting.html", "reference/calls/index.html", "images/cluster.svg"} <= set(names)
+    assert any(name.startswith("searchindex") for name in names)
 
 
 def test_the_bill_of_materials_lists_the_programs(release_file: ReleaseFile) -> None:
@@ -35,7 +41,7 @@ def free_addresses(count: int) -> list[str]:
 
 
 def test_the_tar_archive_routes_an_event(release_file: ReleaseFile, tmp_path: Path) -> None:
-    run("tar", "--extract", "--strip-components=1", "--file", release_file("*.tar.gz"), "--directory", tmp_path)
+    run("tar", "--extract", "--strip-components=1", "--file", release_file("*-linux-*.tar.gz"), "--directory", tmp_path)
     programs = tmp_path / "bin"
     settings = {"NODE__DATA": "data", "KEYS__ROOT": "keys/root.key", "TLS__FOLDER": "pki"}
     environment = {f"BASCULE__{name}": str(tmp_path / path) for name, path in settings.items()}

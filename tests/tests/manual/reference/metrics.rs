@@ -17,10 +17,9 @@ const API_METRICS: &str = "crates/ingress/src/ports/metrics/names.rs";
 /// Event sources and the like, which are spelled like metrics.
 const NOT_METRICS: [&str; 5] = ["bascule_", "bascule_findings", "bascule_internal", "bascule_security", "bascule_test"];
 const KINDS: [&str; 3] = ["counter", "gauge", "histogram"];
-const INTRODUCTION: &str = "# Metrics\n\n[Monitoring](../operate/monitoring.md) says how to read these metrics.\n\n\
-    ## Accounts, buses, rules and queues\n\nThe API and `bascule metric get` use the first name, and Prometheus the \
-    others. The metric of a rule also exists for its bus and account, and the metric of a bus for its account.\n\n\
-    | Metric | For each | Meaning | In Prometheus |\n|---|---|---|---|\n";
+const INTRODUCTION: &str = "# Metrics\n\nTo read these metrics, see [Monitoring](../operate/monitoring.md).\n\n\
+    ## Accounts, buses, rules and queues\n\nThe API and `bascule metric get` use the first name. Prometheus uses the \
+    names below it. The metric of a rule also exists for its bus and account, and the metric of a bus for its account.\n\n";
 
 enum Token {
     Word(String),
@@ -114,7 +113,8 @@ fn api_rows() -> Outcome<String> {
         let tokens = tokens(row)?;
         let parts: Vec<&str> = tokens.iter().map(|(Token::Word(it) | Token::Text(it))| it.as_str()).collect();
         let [name, _, level, about, names @ ..] = &parts[..] else { continue };
-        rows += &format!("| `{name}` | {} | {} | `{}` |\n", level.to_lowercase(), cell(about), names.join("`, `"));
+        rows +=
+            &format!("- `{name}`, for each {}: {}.\n  - `{}`\n", level.to_lowercase(), cell(about), names.join("`, `"));
     }
     ensure!(!rows.is_empty(), "{API_METRICS} has no table of metrics");
     Ok(rows)
