@@ -101,7 +101,8 @@ impl Tickets {
         Some(Ticket { sealed: Some(cookie.ticket.to_owned()), ..serde_json::from_slice(&plain).ok()? })
     }
 
-    /// Checks again what a continued session rests on. Whoever had a retired key could have made its ticket.
+    /// Checks the session's certificate again, and its ticket if it came from another node. A ticket stops being valid
+    /// when its key is retired, because whoever had that key could have forged it.
     pub(crate) fn recheck(&self, session: &Session, path: &str, now: Millis) -> Result<(), Refusal> {
         session.certificate.iter().try_for_each(|it| self.check(it, now))?;
         match session.continued_from().is_none_or(|cookie| self.open(cookie, path).is_some()) {

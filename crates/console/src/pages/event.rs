@@ -51,7 +51,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (parts::notes(&event.notes))
         (events::coverage(event.coverage.as_ref()))
     };
-    let page = Page::new(format!("Event `{}`", event.event_id), body);
+    let noun = if group.is_some() { "Run" } else { "Event" };
+    let page = Page::new(format!("{noun} `{}`", event.event_id), body);
     Ok(match group {
         Some(group) => page.below(format!("Schedules of {group}"), url("/schedules", &[("group", group)])),
         None => page.below(format!("Events of {bus}"), url("/events", &[("bus", &bus)])),

@@ -82,9 +82,14 @@ pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -
         }
     });
     let headings = ["Received", "Event", "Source", "Detail type", "Outcome", "Rules"];
+    let none = match (visit.page_token().is_empty(), found.next_page_token.is_empty()) {
+        (_, false) => "Nothing found so far. The next page searches older events.",
+        (false, true) => "The rest of the history has no such event.",
+        (true, true) => "The history of this bus has no such event.",
+    };
     html! {
         (coverage(found.coverage.as_ref()))
-        (parts::table(&headings, rows, "The history of this bus has no such event."))
+        (parts::table(&headings, rows, none))
         (visit.pager(&found.next_page_token))
     }
 }

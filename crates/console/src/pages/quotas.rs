@@ -37,7 +37,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Quotas", body))
 }
 
-/// How much of a limit is used. A limit of 0 is none.
+/// How much of a limit is used. A limit of 0 means unlimited.
 fn share(used: u64, limit: u64) -> Markup {
     let percent = (u128::from(used) * 100).checked_div(limit.into());
     html! {

@@ -16,7 +16,8 @@ pub(super) fn advice(view: &View, account: AccountId, target: &Arn, attempt: &At
 fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
     Some(match (attempt.http_status, DeadLetterCode::parse(&attempt.code)?) {
         (300..=399, _) => {
-            "If you trust the new address, set it with `bascule destination update {destination} --endpoint URL`."
+            "If you trust the new address, set its full URL with `bascule destination update {destination} \
+             --endpoint URL`."
         }
         (401 | 403 | 407, _) => {
             "The connection `{connection}` has no login, or one that the endpoint refuses. Set one, such as with `bascule \
@@ -32,8 +33,9 @@ fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
         }
         (500.., _) => "Look for the cause in the endpoint's own log.",
         (_, DeadLetterCode::Timeout) => {
-            "Let the endpoint answer sooner, or repeat a rule's `bascule target put` with `--arn destination/{destination}` \
-             and a higher `--call-timeout-ms`. The endpoint may already have the event."
+            "Let the endpoint answer sooner, or repeat a rule's `bascule target put` with a higher \
+             `--call-timeout-ms`, and with `--arn destination/{destination}` in place of any `--url`. The endpoint \
+             may already have the event."
         }
         // Without a status, only the request for a token fails with this code.
         (_, DeadLetterCode::SdkClientError) => {
@@ -43,7 +45,8 @@ fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
         (_, DeadLetterCode::ConnectionFailure) => {
             "Start the service, or correct the scheme, host or port with `bascule destination update {destination} \
              --endpoint URL`. If the error is about a certificate, run `bascule connection update {connection} \
-             --tls-ca-file FILE --tls-server-name NAME` with its login or `--no-login`; that replaces all its TLS settings."
+             --tls-ca-file FILE --tls-server-name NAME --no-login`, with its login, if any, in place of `--no-login`. \
+             That replaces its login and all its TLS settings."
         }
         _ => return None,
     })
