@@ -24,7 +24,16 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// When the value of a period breaches. The last three compare it with a band around the metric's earlier values.
+// When the value of a period breaches. The last three operators compare the value with a band.
+//
+// The band is computed from the `history_periods` before the evaluated periods. Its middle is their median. The spread
+// is their median distance from the middle, times 1.4826, which is the standard deviation for normally distributed
+// values. The spread is at least a tenth of the middle, and at least 1. The band reaches `band_width` spreads to each
+// side: by default, from 60 to 140 for a steady value of 100.
+//
+// The state is `INSUFFICIENT_DATA` until half of the history has data. Periods do not count from before the bus or
+// queue was created, or from before the rule was created or last enabled. A lasting change becomes normal after at most
+// half of the history.
 type ComparisonOperator int32
 
 const (
@@ -97,15 +106,16 @@ func (ComparisonOperator) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_v1_alarms_proto_rawDescGZIP(), []int{0}
 }
 
-// What a period without data counts as.
+// What a period without data counts as. A period has no data if a latency has no measurement, if no node ran, or if the
+// bus, rule or queue does not exist. A count is 0 in a quiet period.
 type TreatMissingData int32
 
 const (
 	// The default.
 	TreatMissingData_TREAT_MISSING_DATA_UNSPECIFIED TreatMissingData = 0
-	// Nothing. If the other periods do not decide, the state is `INSUFFICIENT_DATA`.
+	// The period does not count. If too few periods breach and none is normal, the state is `INSUFFICIENT_DATA`.
 	TreatMissingData_TREAT_MISSING_DATA_MISSING TreatMissingData = 1
-	// Nothing. If the other periods do not decide, the state stays.
+	// The period does not count. If too few periods breach and none is normal, the state stays as it is.
 	TreatMissingData_TREAT_MISSING_DATA_IGNORE TreatMissingData = 2
 	// A breach.
 	TreatMissingData_TREAT_MISSING_DATA_BREACHING TreatMissingData = 3
@@ -170,7 +180,8 @@ const (
 	AlarmState_ALARM_STATE_ALARM AlarmState = 2
 	// There is too little data to decide. Every alarm begins here.
 	AlarmState_ALARM_STATE_INSUFFICIENT_DATA AlarmState = 3
-	// Its settings were not evaluated in the last two minutes. The reason has the last known state. No event has this state.
+	// Its settings were not evaluated in the last two minutes. The reason has the last known state. No event has this
+	// state.
 	AlarmState_ALARM_STATE_UNKNOWN AlarmState = 4
 )
 
@@ -244,7 +255,7 @@ type Alarm struct {
 	EventBusName string `protobuf:"bytes,4,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// The name of a rule on that bus; empty for the whole bus.
 	Rule string `protobuf:"bytes,5,opt,name=rule,proto3" json:"rule,omitempty"`
-	// The name of a queue, instead of a bus or rule. Needs feature level 3.
+	// The name of a queue, instead of a bus or rule.
 	QueueName string `protobuf:"bytes,18,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
 	// How the measurements of a period become one value. Unset means the metric's default.
 	Statistic Statistic `protobuf:"varint,6,opt,name=statistic,proto3,enum=bascule.v1.Statistic" json:"statistic,omitempty"`
@@ -485,7 +496,7 @@ type CreateAlarmRequest struct {
 	EventBusName string `protobuf:"bytes,4,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// The name of a rule on that bus; empty for the whole bus.
 	Rule string `protobuf:"bytes,5,opt,name=rule,proto3" json:"rule,omitempty"`
-	// The name of a queue, instead of a bus or rule. Needs feature level 3.
+	// The name of a queue, instead of a bus or rule.
 	QueueName string `protobuf:"bytes,18,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
 	// How the measurements of a period become one value. Unset means the metric's default.
 	Statistic Statistic `protobuf:"varint,6,opt,name=statistic,proto3,enum=bascule.v1.Statistic" json:"statistic,omitempty"`
@@ -840,7 +851,7 @@ type UpdateAlarmRequest struct {
 	EventBusName *string `protobuf:"bytes,4,opt,name=event_bus_name,json=eventBusName,proto3,oneof" json:"event_bus_name,omitempty"`
 	// The name of a rule on that bus; empty for the whole bus.
 	Rule *string `protobuf:"bytes,5,opt,name=rule,proto3,oneof" json:"rule,omitempty"`
-	// The name of a queue, instead of a bus or rule. Needs feature level 3.
+	// The name of a queue, instead of a bus or rule.
 	QueueName *string `protobuf:"bytes,18,opt,name=queue_name,json=queueName,proto3,oneof" json:"queue_name,omitempty"`
 	// How the measurements of a period become one value. Unset means the metric's default.
 	Statistic *Statistic `protobuf:"varint,6,opt,name=statistic,proto3,enum=bascule.v1.Statistic,oneof" json:"statistic,omitempty"`

@@ -32,16 +32,39 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages alarms. Each change of an alarm's state is an event on its account's default bus. Changes need feature
-// level 2.
+// Manages alarms. An alarm evaluates a period about three seconds after the period ends, and at least once a minute.
+// After a change of leader, the cluster catches up on at most five minutes.
+//
+// Each change of state is stored once as an event on the account's default bus. The event has CloudWatch's form, with
+// the source `aws.cloudwatch` and the detail type `CloudWatch Alarm State Change`. It has the alarm's ARN in
+// `resources`, and no `reasonData`. Its `state` and `previousState` each have a `value`, a `reason` and a `timestamp`.
+// The metric's dimensions are `EventBusName` and `RuleName` in the namespace `AWS/Events`, or `QueueName` in `AWS/SQS`.
+// If the default bus refuses events, the last 32 changes of each alarm wait, and the alarm has a note.
+//
+// While a node does not answer, its counts are missing, and the alarm has a note. The alarm can then enter `ALARM` but
+// cannot leave it. An alarm with a band has `INSUFFICIENT_DATA`, unless it is in `ALARM`. Alarms do not notice the
+// counts that a crashed node has lost.
 type AlarmsClient interface {
-	// Creates an alarm. It also needs the right to read the metric.
+	// Creates an alarm, which is evaluated at once on periods that have already passed. Also needs
+	// `bascule:GetMetricData` on the alarm's rule, bus or queue, or on `*` for the whole account.
+	//
+	// The evaluated periods and the history of a band must together fit into 14 days if a period is whole hours, into 3
+	// hours if it is whole minutes, and otherwise into 15 minutes.
+	//
+	// An alarm's event holds its name and description, so a `Deny` of `events:PutEvents` on the default bus refuses the
+	// call.
 	CreateAlarm(ctx context.Context, in *CreateAlarmRequest, opts ...grpc.CallOption) (*CreateAlarmResponse, error)
 	// Returns an alarm and its state.
 	DescribeAlarm(ctx context.Context, in *DescribeAlarmRequest, opts ...grpc.CallOption) (*DescribeAlarmResponse, error)
-	// Changes the fields that are present and leaves the others as they are. It also needs the right to read the metric.
+	// Changes the fields that are present and leaves the others as they are. The alarm keeps its state until the next
+	// evaluation, about a second later. Also needs `bascule:GetMetricData`, as for `CreateAlarm`.
+	//
+	// A `Deny` of `events:PutEvents` on the default bus refuses the call, as for `CreateAlarm`. A `Deny` of
+	// `bascule:GetMetricData` on what the alarm watches also refuses the call.
 	UpdateAlarm(ctx context.Context, in *UpdateAlarmRequest, opts ...grpc.CallOption) (*UpdateAlarmResponse, error)
-	// Deletes an alarm.
+	// Deletes an alarm. This causes no event, and drops the events that still wait for the default bus.
+	//
+	// A `Deny` of `bascule:GetMetricData` on what the alarm watches refuses the call.
 	DeleteAlarm(ctx context.Context, in *DeleteAlarmRequest, opts ...grpc.CallOption) (*DeleteAlarmResponse, error)
 	// Lists the alarms and their states in order of name.
 	ListAlarms(ctx context.Context, in *ListAlarmsRequest, opts ...grpc.CallOption) (*ListAlarmsResponse, error)
@@ -109,16 +132,39 @@ func (c *alarmsClient) ListAlarms(ctx context.Context, in *ListAlarmsRequest, op
 // All implementations must embed UnimplementedAlarmsServer
 // for forward compatibility.
 //
-// Manages alarms. Each change of an alarm's state is an event on its account's default bus. Changes need feature
-// level 2.
+// Manages alarms. An alarm evaluates a period about three seconds after the period ends, and at least once a minute.
+// After a change of leader, the cluster catches up on at most five minutes.
+//
+// Each change of state is stored once as an event on the account's default bus. The event has CloudWatch's form, with
+// the source `aws.cloudwatch` and the detail type `CloudWatch Alarm State Change`. It has the alarm's ARN in
+// `resources`, and no `reasonData`. Its `state` and `previousState` each have a `value`, a `reason` and a `timestamp`.
+// The metric's dimensions are `EventBusName` and `RuleName` in the namespace `AWS/Events`, or `QueueName` in `AWS/SQS`.
+// If the default bus refuses events, the last 32 changes of each alarm wait, and the alarm has a note.
+//
+// While a node does not answer, its counts are missing, and the alarm has a note. The alarm can then enter `ALARM` but
+// cannot leave it. An alarm with a band has `INSUFFICIENT_DATA`, unless it is in `ALARM`. Alarms do not notice the
+// counts that a crashed node has lost.
 type AlarmsServer interface {
-	// Creates an alarm. It also needs the right to read the metric.
+	// Creates an alarm, which is evaluated at once on periods that have already passed. Also needs
+	// `bascule:GetMetricData` on the alarm's rule, bus or queue, or on `*` for the whole account.
+	//
+	// The evaluated periods and the history of a band must together fit into 14 days if a period is whole hours, into 3
+	// hours if it is whole minutes, and otherwise into 15 minutes.
+	//
+	// An alarm's event holds its name and description, so a `Deny` of `events:PutEvents` on the default bus refuses the
+	// call.
 	CreateAlarm(context.Context, *CreateAlarmRequest) (*CreateAlarmResponse, error)
 	// Returns an alarm and its state.
 	DescribeAlarm(context.Context, *DescribeAlarmRequest) (*DescribeAlarmResponse, error)
-	// Changes the fields that are present and leaves the others as they are. It also needs the right to read the metric.
+	// Changes the fields that are present and leaves the others as they are. The alarm keeps its state until the next
+	// evaluation, about a second later. Also needs `bascule:GetMetricData`, as for `CreateAlarm`.
+	//
+	// A `Deny` of `events:PutEvents` on the default bus refuses the call, as for `CreateAlarm`. A `Deny` of
+	// `bascule:GetMetricData` on what the alarm watches also refuses the call.
 	UpdateAlarm(context.Context, *UpdateAlarmRequest) (*UpdateAlarmResponse, error)
-	// Deletes an alarm.
+	// Deletes an alarm. This causes no event, and drops the events that still wait for the default bus.
+	//
+	// A `Deny` of `bascule:GetMetricData` on what the alarm watches refuses the call.
 	DeleteAlarm(context.Context, *DeleteAlarmRequest) (*DeleteAlarmResponse, error)
 	// Lists the alarms and their states in order of name.
 	ListAlarms(context.Context, *ListAlarmsRequest) (*ListAlarmsResponse, error)

@@ -158,7 +158,7 @@ const (
 	CloudEventsMode_CLOUD_EVENTS_MODE_UNSPECIFIED CloudEventsMode = 0
 	// The body is a JSON object with the attributes and the data.
 	CloudEventsMode_CLOUD_EVENTS_MODE_STRUCTURED CloudEventsMode = 1
-	// The attributes are `ce-` headers, and the body is the data.
+	// The attributes are percent-encoded `ce-` headers, and the body is the data.
 	CloudEventsMode_CLOUD_EVENTS_MODE_BINARY CloudEventsMode = 2
 )
 
@@ -355,7 +355,17 @@ type CreateApiDestinationRequest struct {
 	HttpMethod HttpMethod `protobuf:"varint,5,opt,name=http_method,json=httpMethod,proto3,enum=bascule.v1.HttpMethod" json:"http_method,omitempty"`
 	// Maximum requests per second from each node; 0 means 300.
 	InvocationRateLimitPerSecond uint32 `protobuf:"varint,6,opt,name=invocation_rate_limit_per_second,json=invocationRateLimitPerSecond,proto3" json:"invocation_rate_limit_per_second,omitempty"`
-	// Sends CloudEvents. Needs a method with a body, and feature level 2.
+	// Sends CloudEvents. Needs a method with a body. The CloudEvent is made from the event:
+	//
+	// - `id` and `time` are copied, and `type` is the `detail-type`.
+	// - `source` is copied, and percent-encoded where it is not a valid URI reference.
+	// - The extensions `region`, `account` and `replayname` hold `region`, `account` and, in a replay, `replay-name`.
+	// - The extensions `traceparent` and `tracestate` hold the trace context, if there is one.
+	// - The data is `detail`, or the result of the target's input transformation.
+	//
+	// In both modes, a header parameter such as `ce-subject` or `ce-type` sets that attribute, unless its value is empty.
+	// Parameters cannot replace `Content-Type`. The event's `resources` are not sent. An event that arrived as a
+	// CloudEvent leaves with Bascule's id, and without its subject and extensions.
 	CloudEvents CloudEventsMode `protobuf:"varint,7,opt,name=cloud_events,json=cloudEvents,proto3,enum=bascule.v1.CloudEventsMode" json:"cloud_events,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`. Reuse for a different
 	// request fails with REQUEST_ID_REUSED.

@@ -25,6 +25,12 @@ const (
 )
 
 // Events that an archive counts but does not store. Their own times are lost, so the times here are bounds.
+//
+// The count is exact. The bounds come from all events that the shard group archived in the same minutes.
+//
+// While a node with a gap leads its shard group, reads skip the gap. A node repairs itself only if no other node has a
+// gap, because its new copy could come from that node. `basculed doctor` reports gaps in its check `archives`. It asks
+// a running node through `listen.admin`, and reads the data of a stopped node for up to ten seconds.
 type ArchiveGap struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// How many events are missing.

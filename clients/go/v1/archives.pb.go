@@ -32,7 +32,8 @@ const (
 	ArchiveState_ARCHIVE_STATE_UNSPECIFIED ArchiveState = 0
 	// It receives events.
 	ArchiveState_ARCHIVE_STATE_ENABLED ArchiveState = 1
-	// It receives no events, because its key was destroyed.
+	// It receives no events, because its key was destroyed. Puts still succeed. The archive receives events again when it
+	// gets another key.
 	ArchiveState_ARCHIVE_STATE_DISABLED ArchiveState = 2
 )
 
@@ -100,7 +101,7 @@ type Archive struct {
 	KmsKeyIdentifier string `protobuf:"bytes,9,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3" json:"kms_key_identifier,omitempty"`
 	// The number of events, including those in `missing`.
 	EventCount *uint64 `protobuf:"varint,10,opt,name=event_count,json=eventCount,proto3,oneof" json:"event_count,omitempty"`
-	// The total length of the events' JSON texts, in bytes.
+	// The total length of the events' JSON texts in bytes, including the events in `missing`.
 	SizeBytes *uint64 `protobuf:"varint,11,opt,name=size_bytes,json=sizeBytes,proto3,oneof" json:"size_bytes,omitempty"`
 	// The resource policy; empty if there is none. Omitted in lists.
 	Policy string `protobuf:"bytes,12,opt,name=policy,proto3" json:"policy,omitempty"`
@@ -110,7 +111,9 @@ type Archive struct {
 	LastModifiedTime *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=last_modified_time,json=lastModifiedTime,proto3" json:"last_modified_time,omitempty"`
 	// The events that at least one replica lacks; unset if none is known to be missing.
 	Missing *ArchiveGap `protobuf:"bytes,15,opt,name=missing,proto3" json:"missing,omitempty"`
-	// The nodes that have not finished checking their archives, so that more events may be missing.
+	// The nodes that have not finished checking their archives, so that more events may be missing. A node checks its
+	// archives after every start, at up to 16 MiB a second. It checks again after a pause that grows with the archive,
+	// from five seconds to a day. `bascule cluster status` also says when a first check has not finished.
 	UncheckedNodeCount uint32 `protobuf:"varint,16,opt,name=unchecked_node_count,json=uncheckedNodeCount,proto3" json:"unchecked_node_count,omitempty"`
 	// The limit on `size_bytes`; 0 for none.
 	MaxBytes uint64 `protobuf:"varint,17,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
@@ -287,17 +290,26 @@ type CreateArchiveRequest struct {
 	EventBusArn string `protobuf:"bytes,3,opt,name=event_bus_arn,json=eventBusArn,proto3" json:"event_bus_arn,omitempty"`
 	// The pattern that events must match, at most 4,096 characters; empty for all events.
 	EventPattern string `protobuf:"bytes,4,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
-	// Days that an event is kept after it was stored, at most 2,147,483,647; 0 means forever.
+	// Days that an event is kept after it was stored, at most 2,147,483,647; 0 means forever. Events expire up to about a
+	// minute late.
 	RetentionDays uint32 `protobuf:"varint,5,opt,name=retention_days,json=retentionDays,proto3" json:"retention_days,omitempty"`
-	// Name or ARN of an encryption key; empty for the key of the bus.
+	// Name or ARN of an encryption key; empty for the key of the bus. With its own key, the archive depends on that key
+	// alone, so destroying the bus's key does not make it unreadable. While its own key is disabled or unavailable, reads
+	// fail. Puts of matching events then fail too, so that the archive misses no event.
 	KmsKeyIdentifier string `protobuf:"bytes,6,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3" json:"kms_key_identifier,omitempty"`
-	// The resource policy. Setting one also needs `bascule:PutArchivePolicy`.
+	// The resource policy. Setting one also needs `bascule:PutArchivePolicy`. The policy can allow or deny
+	// `bascule:ReadArchive`, `events:DescribeArchive` and `events:StartReplay`. Another account names the archive by its
+	// ARN.
 	Policy string `protobuf:"bytes,7,opt,name=policy,proto3" json:"policy,omitempty"`
 	// At most 50 tags. Setting them also needs `events:TagResource`.
 	Tags map[string]string `protobuf:"bytes,8,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// The limit on its size; 0 for none. At the limit, puts of events that it would keep are refused.
+	// The limit on its size. With 0, only the account's quota and share of stored bytes limit the archive. At the limit,
+	// puts of events that it would keep are refused. Other events are not affected, and Bascule's own events are still
+	// archived on their first bus. An archive can exceed this limit in the same way as an account can exceed its quota of
+	// stored bytes.
 	MaxBytes uint64 `protobuf:"varint,9,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
-	// Deletes the oldest events at that limit instead.
+	// Deletes the oldest events at that limit instead. The archive deletes whole minutes of events, within seconds. The
+	// newest minute always stays, even if it is larger than the limit.
 	DropOldest bool `protobuf:"varint,10,opt,name=drop_oldest,json=dropOldest,proto3" json:"drop_oldest,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -598,7 +610,7 @@ type UpdateArchiveRequest struct {
 	EventPattern *string `protobuf:"bytes,4,opt,name=event_pattern,json=eventPattern,proto3,oneof" json:"event_pattern,omitempty"`
 	// Days that an event is kept; 0 means forever. It also applies to the events already stored.
 	RetentionDays *uint32 `protobuf:"varint,5,opt,name=retention_days,json=retentionDays,proto3,oneof" json:"retention_days,omitempty"`
-	// The encryption key for new events; empty for the key of the bus.
+	// The encryption key for new events; empty for the key of the bus. Stored events still need the old key.
 	KmsKeyIdentifier *string `protobuf:"bytes,6,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3,oneof" json:"kms_key_identifier,omitempty"`
 	// The resource policy; an empty value removes it. Also needs `bascule:PutArchivePolicy`.
 	Policy *string `protobuf:"bytes,7,opt,name=policy,proto3,oneof" json:"policy,omitempty"`
@@ -1044,7 +1056,8 @@ type ReadArchiveRequest struct {
 	EventStartTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=event_start_time,json=eventStartTime,proto3" json:"event_start_time,omitempty"`
 	// Only events whose `time` is before this. It must be after the start.
 	EventEndTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=event_end_time,json=eventEndTime,proto3" json:"event_end_time,omitempty"`
-	// Only events that match this pattern, at most 4,096 characters; empty for all.
+	// Only events that match this pattern, at most 4,096 characters; empty for all. Every event in the time window is
+	// decrypted to test the pattern.
 	EventPattern string `protobuf:"bytes,4,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
 	// Returns only the count and size of each page. Without a pattern, this decrypts nothing, and ignores `page_size`
 	// unless the archive has gaps.

@@ -34,19 +34,51 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages and reads archives.
+//
+// An archive stores its own compressed copy of each event on every replica. Its size counts uncompressed bytes. Ids,
+// times and sizes of events are stored unencrypted. An archive's tags work in policy conditions.
+//
+// Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial
+// result.
 type ArchivesClient interface {
-	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs
-	// `events:CreateArchive` on both the archive and the bus. Needs feature level 1.
+	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs `events:CreateArchive`
+	// on both the archive and the bus.
+	//
+	// The archive keeps events that were put, scheduled or forwarded from another bus. A put or a forwarded delivery that
+	// is repeated after a failure is archived twice, unless it is recognized as a repeat. Replayed events and redriven
+	// dead letters are not archived again. A quarantined event is archived when it is released. The bus cannot be deleted
+	// before the archive.
+	//
+	// Also needs `kms:Decrypt` on the bus's customer-managed key. A size limit that refuses puts can stop the bus, so
+	// such a limit also needs `events:UpdateEventBus` on the bus. A `Deny` of `bascule:TailEvents` on the bus refuses the
+	// call.
 	CreateArchive(ctx context.Context, in *CreateArchiveRequest, opts ...grpc.CallOption) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
 	DescribeArchive(ctx context.Context, in *DescribeArchiveRequest, opts ...grpc.CallOption) (*DescribeArchiveResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
+	//
+	// Also needs `events:CreateArchive` on the bus, and `kms:Decrypt` on the bus's customer-managed key. If the archive
+	// will have a size limit that refuses puts, it also needs `events:UpdateEventBus` on the bus, unless the call only
+	// sets the description.
+	//
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	// - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
+	// - A `Deny` of `bascule:TailEvents` on the bus refuses the call.
+	// - A caller who is denied `bascule:ReadArchive` cannot allow that action in the archive's policy.
 	UpdateArchive(ctx context.Context, in *UpdateArchiveRequest, opts ...grpc.CallOption) (*UpdateArchiveResponse, error)
 	// Deletes an archive and all its events.
+	//
+	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
+	// - A `Deny` of `events:CreateArchive` on the bus refuses the call.
 	DeleteArchive(ctx context.Context, in *DeleteArchiveRequest, opts ...grpc.CallOption) (*DeleteArchiveResponse, error)
 	// Lists the account's archives in order of name.
 	ListArchives(ctx context.Context, in *ListArchivesRequest, opts ...grpc.CallOption) (*ListArchivesResponse, error)
-	// Returns or counts archived events, in the order in which they were stored. Needs `bascule:ReadArchive`.
+	// Returns or counts archived events, in the order in which they were stored.
+	//
+	// A read returns every event that was acknowledged before the read began, unless the event expires meanwhile.
+	// Continue until `next_page_token` is empty, even after an empty page. Any node accepts the token.
+	//
+	// Also needs `kms:Decrypt` on the customer-managed key that protects the events.
 	ReadArchive(ctx context.Context, in *ReadArchiveRequest, opts ...grpc.CallOption) (*ReadArchiveResponse, error)
 }
 
@@ -123,19 +155,51 @@ func (c *archivesClient) ReadArchive(ctx context.Context, in *ReadArchiveRequest
 // for forward compatibility.
 //
 // Manages and reads archives.
+//
+// An archive stores its own compressed copy of each event on every replica. Its size counts uncompressed bytes. Ids,
+// times and sizes of events are stored unencrypted. An archive's tags work in policy conditions.
+//
+// Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial
+// result.
 type ArchivesServer interface {
-	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs
-	// `events:CreateArchive` on both the archive and the bus. Needs feature level 1.
+	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs `events:CreateArchive`
+	// on both the archive and the bus.
+	//
+	// The archive keeps events that were put, scheduled or forwarded from another bus. A put or a forwarded delivery that
+	// is repeated after a failure is archived twice, unless it is recognized as a repeat. Replayed events and redriven
+	// dead letters are not archived again. A quarantined event is archived when it is released. The bus cannot be deleted
+	// before the archive.
+	//
+	// Also needs `kms:Decrypt` on the bus's customer-managed key. A size limit that refuses puts can stop the bus, so
+	// such a limit also needs `events:UpdateEventBus` on the bus. A `Deny` of `bascule:TailEvents` on the bus refuses the
+	// call.
 	CreateArchive(context.Context, *CreateArchiveRequest) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
 	DescribeArchive(context.Context, *DescribeArchiveRequest) (*DescribeArchiveResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
+	//
+	// Also needs `events:CreateArchive` on the bus, and `kms:Decrypt` on the bus's customer-managed key. If the archive
+	// will have a size limit that refuses puts, it also needs `events:UpdateEventBus` on the bus, unless the call only
+	// sets the description.
+	//
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	// - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
+	// - A `Deny` of `bascule:TailEvents` on the bus refuses the call.
+	// - A caller who is denied `bascule:ReadArchive` cannot allow that action in the archive's policy.
 	UpdateArchive(context.Context, *UpdateArchiveRequest) (*UpdateArchiveResponse, error)
 	// Deletes an archive and all its events.
+	//
+	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
+	// - A `Deny` of `events:CreateArchive` on the bus refuses the call.
 	DeleteArchive(context.Context, *DeleteArchiveRequest) (*DeleteArchiveResponse, error)
 	// Lists the account's archives in order of name.
 	ListArchives(context.Context, *ListArchivesRequest) (*ListArchivesResponse, error)
-	// Returns or counts archived events, in the order in which they were stored. Needs `bascule:ReadArchive`.
+	// Returns or counts archived events, in the order in which they were stored.
+	//
+	// A read returns every event that was acknowledged before the read began, unless the event expires meanwhile.
+	// Continue until `next_page_token` is empty, even after an empty page. Any node accepts the token.
+	//
+	// Also needs `kms:Decrypt` on the customer-managed key that protects the events.
 	ReadArchive(context.Context, *ReadArchiveRequest) (*ReadArchiveResponse, error)
 	mustEmbedUnimplementedArchivesServer()
 }

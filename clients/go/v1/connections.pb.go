@@ -293,6 +293,9 @@ func (AwsCredentialSource) EnumDescriptor() ([]byte, []int) {
 }
 
 // A parameter that a connection adds to each request. It overrides a target's parameter of the same name.
+//
+// A header is refused if its name has a space or its value has a line break. The headers that Bascule sets are refused
+// too, such as `Host`, `Content-Length`, `Connection` and `webhook-id`.
 type ConnectionParameter struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Where the parameter is added. Required.
@@ -473,7 +476,7 @@ func (x *ConnectionParameterView) GetIsValueSecret() bool {
 // A header with a secret value.
 type ApiKeyAuthorization struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the header, 1 to 512 characters. Required.
+	// Name of the header, 1 to 512 characters. Required. It cannot be `User-Agent`.
 	ApiKeyName string `protobuf:"bytes,1,opt,name=api_key_name,json=apiKeyName,proto3" json:"api_key_name,omitempty"`
 	// Its value. Required.
 	ApiKeyValue   *Secret `protobuf:"bytes,2,opt,name=api_key_value,json=apiKeyValue,proto3" json:"api_key_value,omitempty"`
@@ -581,6 +584,11 @@ func (x *BasicAuthorization) GetPassword() *Secret {
 }
 
 // OAuth 2.0 client credentials.
+//
+// Bascule sends the secret with HTTP Basic. If the server refuses that, Bascule repeats the request with `client_id`
+// and `client_secret` in the body. If `parameters` has `client_secret` or `client_assertion`, Bascule first tries
+// without HTTP Basic, and then with it. An error shows the server's code, such as `invalid_scope`. It omits the
+// server's description, which may quote the secret.
 type OAuthClientCredentials struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// URL of the token endpoint, 1 to 2,048 characters; HTTPS unless `delivery.allow_http` has its address. Required.
@@ -665,8 +673,8 @@ func (x *OAuthClientCredentials) GetParameters() []*ConnectionParameter {
 // Standard Webhooks signing with HMAC-SHA256.
 type SigningSecrets struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// 1 or 2 secrets in the form `whsec_BASE64`, 24 to 64 bytes decoded. Requests are signed with each, so that a receiver
-	// can change from the old to the new one without a gap.
+	// 1 or 2 secrets in the form `whsec_BASE64`, 24 to 64 bytes decoded. Requests are signed with each, so that a
+	// receiver can change from the old to the new one without a gap.
 	Secrets       []*Secret `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -773,7 +781,9 @@ func (x *AwsAccessKey) GetSessionToken() *Secret {
 	return nil
 }
 
-// Exchanges a token of the rule's role for temporary AWS credentials, with AssumeRoleWithWebIdentity.
+// Exchanges a token of the rule's role for temporary AWS credentials, with AssumeRoleWithWebIdentity. Each node calls
+// the region's STS, or the connection's endpoint. The session is named `bascule-ACCOUNT`, and is used for five minutes.
+// The rule or its target needs a role.
 type AwsWebIdentity struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The role in AWS that trusts this cluster. It must be in the connection's AWS account. Required.
@@ -829,7 +839,10 @@ func (x *AwsWebIdentity) GetAudience() string {
 	return ""
 }
 
-// The AWS credentials of the delivering node. The operator must list the account in `delivery.lend_aws_credentials`.
+// The AWS credentials of the delivering node. The operator must list the account in `delivery.lend_aws_credentials`. If
+// that entry names a role, the node assumes it at the STS of `node.region`, or at `AWS_ENDPOINT_URL_STS`. The session
+// is named `bascule-ACCOUNT`. That role must trust the node's own role. For an entry without a role, the node logs a
+// warning at each start.
 type AwsNodeCredentials struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -866,16 +879,23 @@ func (*AwsNodeCredentials) Descriptor() ([]byte, []int) {
 	return file_bascule_v1_connections_proto_rawDescGZIP(), []int{8}
 }
 
-// How to reach an AWS account and region. Targets whose ARN names them use this connection.
+// How to reach an AWS account and region. Targets whose ARN names them use this connection. This applies only to the
+// rules of the connection's own account. Two connections of an account cannot cover the same AWS account, region and
+// services, even if one is deauthorized. A target keeps the connection with which it was first stored.
 type AwsAuthorization struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The AWS account, 12 digits. Required.
 	AccountId string `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
 	// The region, such as `eu-west-1`. Required.
 	Region string `protobuf:"bytes,2,opt,name=region,proto3" json:"region,omitempty"`
-	// The services, as in ARNs: lambda, states, sns, sqs, kinesis, execute-api, events. Empty for all.
+	// The services, as in ARNs: lambda, states, sns, sqs, kinesis, execute-api, events. Empty for all. A connection that
+	// lists a service takes precedence over a connection for all services.
 	Services []string `protobuf:"bytes,3,rep,name=services,proto3" json:"services,omitempty"`
 	// `https://HOST[:PORT]` or `http://HOST[:PORT]` of a compatible server; empty for AWS itself.
+	//
+	// `http://` works only for addresses in `delivery.allow_private`. Bascule addresses a queue as
+	// `ENDPOINT/ACCOUNT/NAME`, and calls `GetQueueUrl` if the server does not know that URL. For API Gateway it calls
+	// `ENDPOINT/STAGE/PATH` and names the API in the header `x-apigw-api-id`, as a VPC endpoint expects.
 	Endpoint string `protobuf:"bytes,4,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
 	// Exactly one source of credentials must be set.
 	//
@@ -1190,14 +1210,19 @@ func (x *NkeyAuthorization) GetUserJwt() *Secret {
 	return nil
 }
 
-// The TLS settings of a connection. All are optional.
+// The TLS settings of a connection. All are optional. A connection with TLS settings calls no `http://` URL. The
+// settings do not apply to an OAuth token endpoint.
 type ConnectionTls struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The CA certificates to trust instead of the node's, in PEM; at most 32,768 bytes.
+	// The CA certificates to trust instead of the node's, in PEM; at most 32,768 bytes. They replace both the system's
+	// CAs and `delivery.roots`. A server may present one of these certificates itself. Its dates and names must still be
+	// valid, and its common name counts if it has no other name.
 	CaCertificates string `protobuf:"bytes,1,opt,name=ca_certificates,json=caCertificates,proto3" json:"ca_certificates,omitempty"`
-	// The client certificate, followed by its intermediate certificates, in PEM; at most 16,384 bytes.
+	// The client certificate, followed by its intermediate certificates, in PEM; at most 16,384 bytes. An expired
+	// certificate is refused.
 	ClientCertificate string `protobuf:"bytes,2,opt,name=client_certificate,json=clientCertificate,proto3" json:"client_certificate,omitempty"`
-	// The certificate's private key in PEM, not encrypted; at most 16,384 bytes.
+	// The certificate's private key in PEM, not encrypted; at most 16,384 bytes. A key that does not belong to the
+	// certificate is refused.
 	ClientKey *Secret `protobuf:"bytes,3,opt,name=client_key,json=clientKey,proto3" json:"client_key,omitempty"`
 	// The name that the server's certificate must have, instead of the host's.
 	ServerName    string `protobuf:"bytes,4,opt,name=server_name,json=serverName,proto3" json:"server_name,omitempty"`
@@ -1263,7 +1288,8 @@ func (x *ConnectionTls) GetServerName() string {
 	return ""
 }
 
-// How requests are authorized, with the secrets. Only in requests.
+// How requests are authorized, with the secrets. Only in requests. A destination cannot be given a connection whose
+// method it cannot use.
 type ConnectionAuthorization struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Exactly one method must be set.
@@ -1970,7 +1996,9 @@ type CreateConnectionRequest struct {
 	Authorization *ConnectionAuthorization `protobuf:"bytes,3,opt,name=authorization,proto3" json:"authorization,omitempty"`
 	// Name or ARN of a customer-managed key that encrypts the secrets.
 	KmsKeyIdentifier string `protobuf:"bytes,4,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3" json:"kms_key_identifier,omitempty"`
-	// A resource policy, which can allow `bascule:UseConnection` to rules without a role. Needs `bascule:PutConnectionPolicy`.
+	// A resource policy, which can allow `bascule:UseConnection` to rules without a role. Needs
+	// `bascule:PutConnectionPolicy`. The policy can name no other action. It is checked and analyzed like the policy of a
+	// queue.
 	Policy string `protobuf:"bytes,5,opt,name=policy,proto3" json:"policy,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`. Reuse for a different
 	// request fails with REQUEST_ID_REUSED.
@@ -2234,7 +2262,8 @@ type UpdateConnectionRequest struct {
 	Description *string `protobuf:"bytes,2,opt,name=description,proto3,oneof" json:"description,omitempty"`
 	// Replaces the whole authorization, secrets included, when present.
 	Authorization *ConnectionAuthorization `protobuf:"bytes,3,opt,name=authorization,proto3" json:"authorization,omitempty"`
-	// Name or ARN of a customer-managed key that encrypts the secrets; an empty value removes it.
+	// Name or ARN of a customer-managed key that encrypts the secrets; an empty value removes it. Changing, removing or
+	// rotating the key encrypts the secrets again. The old key is then needed only for older backups.
 	KmsKeyIdentifier *string `protobuf:"bytes,4,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3,oneof" json:"kms_key_identifier,omitempty"`
 	// Replaces the resource policy; an empty value removes it. Needs `bascule:PutConnectionPolicy`.
 	Policy *string `protobuf:"bytes,5,opt,name=policy,proto3,oneof" json:"policy,omitempty"`

@@ -23,7 +23,8 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// When to stop retrying one event for one target. Retries stop at whichever limit is reached first.
+// When to stop retrying one event for one target. Retries stop at whichever limit is reached first. A built-in queue
+// that is at its size limit counts as a failing target.
 type RetryPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Attempts after the first one: 0 to 185. Absent means 185.
@@ -81,8 +82,8 @@ func (x *RetryPolicy) GetMaximumEventAgeSeconds() uint32 {
 // Where undeliverable events go.
 type DeadLetterConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// ARN of a queue in the same region, 1 to 1,600 characters. Empty means the bus's own dead-letter table,
-	// which keeps events for 14 days.
+	// ARN of a built-in standard queue in the same region, 1 to 1,600 characters. Empty means the bus's own dead-letter
+	// table, which keeps events for 14 days.
 	Arn           string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -36,21 +36,48 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages discoverers. A discoverer samples the events of a bus, and keeps a schema for each source and detail type in
-// the registry `discovered-schemas`. Changes need feature level 2.
+// the registry `discovered-schemas`.
+//
+// A discoverer sees events whether or not a rule matches them. It ignores refused and quarantined events. The buses of
+// an account share the discovered schemas. The source `shop` and the detail type `order placed` give the name
+// `shop@OrderPlaced`. If other events already have that name, a hash is appended.
+//
+// A new version is written when an event has a new field or type, or lacks a field that all earlier events had. Each
+// write is in the audit log, with the discoverer as its caller. Discovery leaves a schema alone once you change its
+// content or set its compatibility. Delete a schema to have it discovered again. Discovery stops adding when a quota is
+// reached or the registry is full. Delete schemas or versions to make room.
+//
+// An object is described as a map, without its keys, if it has more than 100 different keys, or a key that looks like
+// data. Such a key has no letter, more than four digits, a `/` or an inner `@`, or is longer than 64 bytes. Other keys
+// are taken for field names, even if they are ids. A schema describes 12 levels of the detail, or fewer if it would be
+// too long. Events with more than 127 levels are skipped.
 type DiscoverersClient interface {
-	// Creates the discoverer of a bus. It also needs `bascule:TailEvents` on the bus.
+	// Creates a discoverer. A bus can have only one discoverer, and cannot be deleted while it has one.
+	//
+	// Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key. To limit the first grant
+	// to discoverers, add the condition that `bascule:ReadFor` equals `discovery`.
+	//
+	// In a settings folder, `Discoverers` have the keys `DiscovererId`, `EventBusArn`, `SkipOtherAccounts`, `Description`
+	// and `Tags`. `bascule apply` does not start a stopped discoverer.
 	CreateDiscoverer(ctx context.Context, in *CreateDiscovererRequest, opts ...grpc.CallOption) (*CreateDiscovererResponse, error)
 	// Returns a discoverer.
 	DescribeDiscoverer(ctx context.Context, in *DescribeDiscovererRequest, opts ...grpc.CallOption) (*DescribeDiscovererResponse, error)
-	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus.
+	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus, and
+	// `kms:Decrypt` on its customer-managed key.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	UpdateDiscoverer(ctx context.Context, in *UpdateDiscovererRequest, opts ...grpc.CallOption) (*UpdateDiscovererResponse, error)
 	// Deletes a discoverer. Its schemas stay.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	DeleteDiscoverer(ctx context.Context, in *DeleteDiscovererRequest, opts ...grpc.CallOption) (*DeleteDiscovererResponse, error)
 	// Lists the discoverers in order of name.
 	ListDiscoverers(ctx context.Context, in *ListDiscoverersRequest, opts ...grpc.CallOption) (*ListDiscoverersResponse, error)
-	// Resumes sampling. It also needs `bascule:TailEvents` on the bus.
+	// Resumes sampling. Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key.
 	StartDiscoverer(ctx context.Context, in *StartDiscovererRequest, opts ...grpc.CallOption) (*StartDiscovererResponse, error)
 	// Stops sampling.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	StopDiscoverer(ctx context.Context, in *StopDiscovererRequest, opts ...grpc.CallOption) (*StopDiscovererResponse, error)
 	// Infers a schema from the given events, and stores nothing.
 	GetDiscoveredSchema(ctx context.Context, in *GetDiscoveredSchemaRequest, opts ...grpc.CallOption) (*GetDiscoveredSchemaResponse, error)
@@ -149,21 +176,48 @@ func (c *discoverersClient) GetDiscoveredSchema(ctx context.Context, in *GetDisc
 // for forward compatibility.
 //
 // Manages discoverers. A discoverer samples the events of a bus, and keeps a schema for each source and detail type in
-// the registry `discovered-schemas`. Changes need feature level 2.
+// the registry `discovered-schemas`.
+//
+// A discoverer sees events whether or not a rule matches them. It ignores refused and quarantined events. The buses of
+// an account share the discovered schemas. The source `shop` and the detail type `order placed` give the name
+// `shop@OrderPlaced`. If other events already have that name, a hash is appended.
+//
+// A new version is written when an event has a new field or type, or lacks a field that all earlier events had. Each
+// write is in the audit log, with the discoverer as its caller. Discovery leaves a schema alone once you change its
+// content or set its compatibility. Delete a schema to have it discovered again. Discovery stops adding when a quota is
+// reached or the registry is full. Delete schemas or versions to make room.
+//
+// An object is described as a map, without its keys, if it has more than 100 different keys, or a key that looks like
+// data. Such a key has no letter, more than four digits, a `/` or an inner `@`, or is longer than 64 bytes. Other keys
+// are taken for field names, even if they are ids. A schema describes 12 levels of the detail, or fewer if it would be
+// too long. Events with more than 127 levels are skipped.
 type DiscoverersServer interface {
-	// Creates the discoverer of a bus. It also needs `bascule:TailEvents` on the bus.
+	// Creates a discoverer. A bus can have only one discoverer, and cannot be deleted while it has one.
+	//
+	// Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key. To limit the first grant
+	// to discoverers, add the condition that `bascule:ReadFor` equals `discovery`.
+	//
+	// In a settings folder, `Discoverers` have the keys `DiscovererId`, `EventBusArn`, `SkipOtherAccounts`, `Description`
+	// and `Tags`. `bascule apply` does not start a stopped discoverer.
 	CreateDiscoverer(context.Context, *CreateDiscovererRequest) (*CreateDiscovererResponse, error)
 	// Returns a discoverer.
 	DescribeDiscoverer(context.Context, *DescribeDiscovererRequest) (*DescribeDiscovererResponse, error)
-	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus.
+	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus, and
+	// `kms:Decrypt` on its customer-managed key.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	UpdateDiscoverer(context.Context, *UpdateDiscovererRequest) (*UpdateDiscovererResponse, error)
 	// Deletes a discoverer. Its schemas stay.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	DeleteDiscoverer(context.Context, *DeleteDiscovererRequest) (*DeleteDiscovererResponse, error)
 	// Lists the discoverers in order of name.
 	ListDiscoverers(context.Context, *ListDiscoverersRequest) (*ListDiscoverersResponse, error)
-	// Resumes sampling. It also needs `bascule:TailEvents` on the bus.
+	// Resumes sampling. Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key.
 	StartDiscoverer(context.Context, *StartDiscovererRequest) (*StartDiscovererResponse, error)
 	// Stops sampling.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	StopDiscoverer(context.Context, *StopDiscovererRequest) (*StopDiscovererResponse, error)
 	// Infers a schema from the given events, and stores nothing.
 	GetDiscoveredSchema(context.Context, *GetDiscoveredSchemaRequest) (*GetDiscoveredSchemaResponse, error)

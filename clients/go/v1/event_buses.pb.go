@@ -195,7 +195,7 @@ func (LogDetail) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_v1_event_buses_proto_rawDescGZIP(), []int{2}
 }
 
-// What a bus writes to its delivery log, and where. Logging needs feature level 2. If a request names the level, the bus
+// What a bus writes to its delivery log, and where. If a request names the level, the bus
 // returns the level and the detail as they were given. Otherwise it returns no setting that has only defaults.
 type LogConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -451,6 +451,11 @@ type CreateEventBusRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Accepts the partner event source of this name, which must be offered to the account. The bus then takes only that
 	// source's events.
+	//
+	// PutEvents, rules of other buses, other regions, webhooks and schedules cannot put on such a bus. The ARN of one of
+	// its rules ends in `rule/aws.partner/crm/eu/7/RULE`, for example. In a policy, `rule/aws.partner/crm/eu/*` therefore
+	// covers the rules of all buses below that name. `bascule apply` accepts the source when it creates the bus, and
+	// fails if there is no offer.
 	EventSourceName string `protobuf:"bytes,2,opt,name=event_source_name,json=eventSourceName,proto3" json:"event_source_name,omitempty"`
 	// At most 512 characters.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
@@ -468,16 +473,20 @@ type CreateEventBusRequest struct {
 	// Dry run: authorizes and validates the request without changing anything.
 	ValidateOnly bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Whether the audit log records each event that is put on this bus, and not only a hash.
-	// Not possible with a customer-managed key. Needs feature level 1.
+	// Not possible with a customer-managed key.
 	AuditFullEvents bool `protobuf:"varint,8,opt,name=audit_full_events,json=auditFullEvents,proto3" json:"audit_full_events,omitempty"`
-	// Whether its rules may deliver only within this region. Needs feature level 2.
+	// Whether its rules may deliver only within this region.
 	RegionOnly bool `protobuf:"varint,9,opt,name=region_only,json=regionOnly,proto3" json:"region_only,omitempty"`
 	// Stores events without compression, so that their size on disk does not depend on their content.
-	// Needs feature level 3.
 	StoreUncompressed bool `protobuf:"varint,10,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
-	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere.
+	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere. A
+	// path is `$.source`, `$.detail-type`, one value below `$.detail` or `$.resources`, or a CloudEvent's attribute such
+	// as `ce:id`. The value must be a string or a number. If it is missing or null, the event has no key. The path also
+	// applies to inbound webhooks and to partners' events.
 	OrderingKeyPath string `protobuf:"bytes,11,opt,name=ordering_key_path,json=orderingKeyPath,proto3" json:"ordering_key_path,omitempty"`
-	// Where events have their client token, unless their entry names one. Empty for nowhere.
+	// Where events have their client token, unless their entry names one. Empty for nowhere. The path has the same form
+	// as `ordering_key_path`. Inbound webhooks, and partners' events that have an id, are recognized by their own ids
+	// instead.
 	ClientTokenPath string `protobuf:"bytes,12,opt,name=client_token_path,json=clientTokenPath,proto3" json:"client_token_path,omitempty"`
 	// How long a client token is remembered, 60 to 86,400 seconds. 0 means 300.
 	DeduplicationSeconds uint32 `protobuf:"varint,13,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3" json:"deduplication_seconds,omitempty"`
@@ -803,14 +812,16 @@ type UpdateEventBusRequest struct {
 	// Dry run: authorizes and validates the request without changing anything.
 	ValidateOnly bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
 	// Whether the audit log records each event that is put on this bus, and not only a hash.
-	// Not possible with a customer-managed key. Needs feature level 1. Absent leaves it unchanged.
+	// Not possible with a customer-managed key. Absent leaves it unchanged.
 	AuditFullEvents *bool `protobuf:"varint,6,opt,name=audit_full_events,json=auditFullEvents,proto3,oneof" json:"audit_full_events,omitempty"`
-	// Whether its rules may deliver only within this region. Needs feature level 2. Absent leaves it unchanged.
+	// Whether its rules may deliver only within this region. Absent leaves it unchanged.
 	// Turning it off also needs `bascule:RemoveRegionOnly`.
 	RegionOnly *bool `protobuf:"varint,7,opt,name=region_only,json=regionOnly,proto3,oneof" json:"region_only,omitempty"`
-	// Stores new events without compression. Needs feature level 3. Absent leaves it unchanged.
+	// Stores new events without compression. Absent leaves it unchanged.
 	StoreUncompressed *bool `protobuf:"varint,8,opt,name=store_uncompressed,json=storeUncompressed,proto3,oneof" json:"store_uncompressed,omitempty"`
 	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere.
+	// Changing the path starts order and deduplication anew. Targets get the key, so a caller who is denied the bus's
+	// events cannot set a new path.
 	OrderingKeyPath *string `protobuf:"bytes,9,opt,name=ordering_key_path,json=orderingKeyPath,proto3,oneof" json:"ordering_key_path,omitempty"`
 	// Where events have their client token, unless their entry names one. Empty for nowhere.
 	ClientTokenPath *string `protobuf:"bytes,10,opt,name=client_token_path,json=clientTokenPath,proto3,oneof" json:"client_token_path,omitempty"`

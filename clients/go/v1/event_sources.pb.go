@@ -30,11 +30,12 @@ type EventSourceState int32
 const (
 	// Never returned.
 	EventSourceState_EVENT_SOURCE_STATE_UNSPECIFIED EventSourceState = 0
-	// The customer has not created its bus, or has deactivated it. Its events are dropped.
+	// The customer has not created its bus, or has deactivated it. Its events are dropped. Deleting the bus also makes
+	// the source PENDING. A source that stays PENDING for the partner's offer lifetime is deleted.
 	EventSourceState_EVENT_SOURCE_STATE_PENDING EventSourceState = 1
 	// Its events reach its bus.
 	EventSourceState_EVENT_SOURCE_STATE_ACTIVE EventSourceState = 2
-	// The bus still exists, but the source was deleted or has expired.
+	// The bus still exists, but the source was deleted or has expired. Only the customer sees this state.
 	EventSourceState_EVENT_SOURCE_STATE_DELETED EventSourceState = 3
 )
 
@@ -94,7 +95,7 @@ type EventSource struct {
 	StateReason string `protobuf:"bytes,4,opt,name=state_reason,json=stateReason,proto3" json:"state_reason,omitempty"`
 	// The partner: `aws.partner/PARTNER`.
 	CreatedBy string `protobuf:"bytes,5,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
-	// The partner's account.
+	// The partner's account. The customer's consent holds only for this account.
 	PartnerAccount string `protobuf:"bytes,6,opt,name=partner_account,json=partnerAccount,proto3" json:"partner_account,omitempty"`
 	// The customer's account.
 	Account string `protobuf:"bytes,7,opt,name=account,proto3" json:"account,omitempty"`
@@ -891,13 +892,17 @@ type PutPartnerEventsRequestEntry struct {
 	// When it happened; fractions of a second are dropped. Absent means the time of acceptance.
 	Time *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=time,proto3" json:"time,omitempty"`
 	// The partner's id for the event, 1 to 128 characters from `A-Za-z0-9_-`. Within 15 minutes, a source stores each id
-	// once. Required with a signature.
+	// once. Required with a signature. A repeat gets the first event's id, whatever its content.
 	Id string `protobuf:"bytes,6,opt,name=id,proto3" json:"id,omitempty"`
 	// When it was signed, in seconds since 1970. It must be within 300 seconds of the node's clock.
 	SignedAtSeconds uint64 `protobuf:"varint,7,opt,name=signed_at_seconds,json=signedAtSeconds,proto3" json:"signed_at_seconds,omitempty"`
 	// `v1a,` and the base64 of an Ed25519 signature. The signed bytes are `ID.SIGNED_AT_SECONDS.`, followed by source,
 	// detail type, the seconds of `time` (or nothing), detail and each resource, each as `BYTE_COUNT:TEXT,`. Required,
 	// unless the whole request is signed with one of the partner's access keys.
+	//
+	// This is the form `v1a` of Standard Webhooks. For example, an entry without a time and with the resources `a` and
+	// `b` has the signed bytes `e1.1000.17:aws.partner/crm/7,4:Lead,0:,8:{"é":1},1:a,1:b,`. In Rust, the entry's method
+	// `signed_bytes` returns them.
 	Signature     string `protobuf:"bytes,8,opt,name=signature,proto3" json:"signature,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

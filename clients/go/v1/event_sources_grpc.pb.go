@@ -41,11 +41,12 @@ const (
 // is `aws.partner/PARTNER/` and one or more parts from `.-_A-Za-z0-9`, separated by `/`, at most 256 characters in all.
 type EventSourcesClient interface {
 	// Offers a source to one account. The result is the same whether or not that account exists. Fails with ACCESS_DENIED
-	// unless the caller's account is the partner in the name and is not suspended. Needs feature level 2.
+	// unless the caller's account is the partner in the name and is not suspended.
 	CreatePartnerEventSource(ctx context.Context, in *CreatePartnerEventSourceRequest, opts ...grpc.CallOption) (*CreatePartnerEventSourceResponse, error)
 	// Returns one of the partner's own sources.
 	DescribePartnerEventSource(ctx context.Context, in *DescribePartnerEventSourceRequest, opts ...grpc.CallOption) (*DescribePartnerEventSourceResponse, error)
-	// Deletes a source. The customer keeps its bus and rules. Deleting a source that does not exist succeeds.
+	// Deletes a source. The customer keeps its bus and rules. Deleting a source that does not exist succeeds. If the
+	// partner creates the source again, that bus and its rules work again.
 	DeletePartnerEventSource(ctx context.Context, in *DeletePartnerEventSourceRequest, opts ...grpc.CallOption) (*DeletePartnerEventSourceResponse, error)
 	// Lists the partner's own sources in order of name.
 	ListPartnerEventSources(ctx context.Context, in *ListPartnerEventSourcesRequest, opts ...grpc.CallOption) (*ListPartnerEventSourcesResponse, error)
@@ -54,6 +55,13 @@ type EventSourcesClient interface {
 	// Puts events on the buses of the partner's sources, and returns one result per entry, in request order. The whole
 	// call fails with ACCESS_DENIED, and stores nothing, unless each entry is signed with a key of its partner. An entry
 	// for a PENDING source is accepted and dropped, with a warning.
+	//
+	// The caller must be in the partner's account. The events have the customer's account in their field `account`. The
+	// bus's rate limit applies. The partner needs no Allow on the bus. An entry fails if the bus's policy or the
+	// customer's resource control policies deny it, or if the customer's account is closed.
+	//
+	// Each signed entry is a separate write, so these puts cost more than those with an access key. A put is in the
+	// partner's audit log, and is summarized in the customer's. The customer's history names the principal that made it.
 	PutPartnerEvents(ctx context.Context, in *PutPartnerEventsRequest, opts ...grpc.CallOption) (*PutPartnerEventsResponse, error)
 	// Returns a source that is offered to the caller's account, or whose bus it still has.
 	DescribeEventSource(ctx context.Context, in *DescribeEventSourceRequest, opts ...grpc.CallOption) (*DescribeEventSourceResponse, error)
@@ -62,7 +70,9 @@ type EventSourcesClient interface {
 	// Ends a deactivation. Fails with INVALID_STATE if the source is DELETED or has not been accepted.
 	ActivateEventSource(ctx context.Context, in *ActivateEventSourceRequest, opts ...grpc.CallOption) (*ActivateEventSourceResponse, error)
 	// Stops a source's events and keeps its bus. The source becomes PENDING, and so can expire. Deleting and creating it
-	// again does not end the deactivation. Fails with INVALID_STATE if the source has not been accepted.
+	// again does not end the deactivation. Fails with INVALID_STATE if the source has not been accepted. A DELETED source
+	// can be deactivated too. Events that are already on the bus are still delivered. `bascule event explain` finds the
+	// events that are dropped meanwhile, without their content.
 	DeactivateEventSource(ctx context.Context, in *DeactivateEventSourceRequest, opts ...grpc.CallOption) (*DeactivateEventSourceResponse, error)
 }
 
@@ -182,11 +192,12 @@ func (c *eventSourcesClient) DeactivateEventSource(ctx context.Context, in *Deac
 // is `aws.partner/PARTNER/` and one or more parts from `.-_A-Za-z0-9`, separated by `/`, at most 256 characters in all.
 type EventSourcesServer interface {
 	// Offers a source to one account. The result is the same whether or not that account exists. Fails with ACCESS_DENIED
-	// unless the caller's account is the partner in the name and is not suspended. Needs feature level 2.
+	// unless the caller's account is the partner in the name and is not suspended.
 	CreatePartnerEventSource(context.Context, *CreatePartnerEventSourceRequest) (*CreatePartnerEventSourceResponse, error)
 	// Returns one of the partner's own sources.
 	DescribePartnerEventSource(context.Context, *DescribePartnerEventSourceRequest) (*DescribePartnerEventSourceResponse, error)
-	// Deletes a source. The customer keeps its bus and rules. Deleting a source that does not exist succeeds.
+	// Deletes a source. The customer keeps its bus and rules. Deleting a source that does not exist succeeds. If the
+	// partner creates the source again, that bus and its rules work again.
 	DeletePartnerEventSource(context.Context, *DeletePartnerEventSourceRequest) (*DeletePartnerEventSourceResponse, error)
 	// Lists the partner's own sources in order of name.
 	ListPartnerEventSources(context.Context, *ListPartnerEventSourcesRequest) (*ListPartnerEventSourcesResponse, error)
@@ -195,6 +206,13 @@ type EventSourcesServer interface {
 	// Puts events on the buses of the partner's sources, and returns one result per entry, in request order. The whole
 	// call fails with ACCESS_DENIED, and stores nothing, unless each entry is signed with a key of its partner. An entry
 	// for a PENDING source is accepted and dropped, with a warning.
+	//
+	// The caller must be in the partner's account. The events have the customer's account in their field `account`. The
+	// bus's rate limit applies. The partner needs no Allow on the bus. An entry fails if the bus's policy or the
+	// customer's resource control policies deny it, or if the customer's account is closed.
+	//
+	// Each signed entry is a separate write, so these puts cost more than those with an access key. A put is in the
+	// partner's audit log, and is summarized in the customer's. The customer's history names the principal that made it.
 	PutPartnerEvents(context.Context, *PutPartnerEventsRequest) (*PutPartnerEventsResponse, error)
 	// Returns a source that is offered to the caller's account, or whose bus it still has.
 	DescribeEventSource(context.Context, *DescribeEventSourceRequest) (*DescribeEventSourceResponse, error)
@@ -203,7 +221,9 @@ type EventSourcesServer interface {
 	// Ends a deactivation. Fails with INVALID_STATE if the source is DELETED or has not been accepted.
 	ActivateEventSource(context.Context, *ActivateEventSourceRequest) (*ActivateEventSourceResponse, error)
 	// Stops a source's events and keeps its bus. The source becomes PENDING, and so can expire. Deleting and creating it
-	// again does not end the deactivation. Fails with INVALID_STATE if the source has not been accepted.
+	// again does not end the deactivation. Fails with INVALID_STATE if the source has not been accepted. A DELETED source
+	// can be deactivated too. Events that are already on the bus are still delivered. `bascule event explain` finds the
+	// events that are dropped meanwhile, without their content.
 	DeactivateEventSource(context.Context, *DeactivateEventSourceRequest) (*DeactivateEventSourceResponse, error)
 	mustEmbedUnimplementedEventSourcesServer()
 }

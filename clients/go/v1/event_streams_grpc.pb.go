@@ -35,6 +35,8 @@ type EventStreamsClient interface {
 	// first message; the stream ends when that stops being true, after 30 seconds without a message, or when the node
 	// drains. If the stream ends with an error that has a Bascule reason, messages without a response were not run and
 	// can be sent again. If it breaks in any other way, their outcome is unknown. The stream itself needs no deadline.
+	//
+	// The Rust publisher uses this call. It falls back to PutEvents while it has no stream.
 	StreamEvents(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[StreamEventsRequest, StreamEventsResponse], error)
 }
 
@@ -70,6 +72,8 @@ type EventStreamsServer interface {
 	// first message; the stream ends when that stops being true, after 30 seconds without a message, or when the node
 	// drains. If the stream ends with an error that has a Bascule reason, messages without a response were not run and
 	// can be sent again. If it breaks in any other way, their outcome is unknown. The stream itself needs no deadline.
+	//
+	// The Rust publisher uses this call. It falls back to PutEvents while it has no stream.
 	StreamEvents(grpc.BidiStreamingServer[StreamEventsRequest, StreamEventsResponse]) error
 	mustEmbedUnimplementedEventStreamsServer()
 }

@@ -206,14 +206,35 @@ type PutEventsRequestEntry struct {
 	// the metadata `traceparent` and `tracestate` of its PutEvents call.
 	Traceparent string `protobuf:"bytes,8,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The W3C trace state that belongs to `traceparent`. Up to 32 members and 512 characters are kept.
+	// Invalid members are dropped. If it is still too long, members of more than 128 characters are dropped first, and
+	// then the last members.
 	Tracestate string `protobuf:"bytes,9,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// Ordered targets get the events with the same bus, publishing account and key in the order of their acceptance. 1 to
 	// 128 printable ASCII characters without spaces. Empty means the value at the bus's `ordering_key_path`, if any.
-	// Needs feature level 3.
+	//
+	// If neither the entry nor the path gives a key, a CloudEvent's `partitionkey` is used, provided that it has the form
+	// of a key. An invalid key fails the entry with ENTRY_INVALID.
+	//
+	// An ordered target gets the key in these ways:
+	//
+	//   - An HTTPS endpoint, Kafka, NATS and RabbitMQ get the headers `bascule-ordering-key` and `bascule-sequence-number`.
+	//   - A gRPC service gets the fields `ordering_key` and `sequence_number`.
+	//   - A built-in queue gets the key as the default message group, and a sequence number.
+	//   - Kafka, Kinesis, and FIFO queues and topics in AWS get the key as the default record key, partition key or message
+	//     group.
+	//   - A bus, also one in a linked region, keeps the key and assigns new sequence numbers.
+	//
+	// A target's maximum event age counts from when an event becomes the first of its key. At the latest, it counts from
+	// when the event has waited for 13 days.
 	OrderingKey string `protobuf:"bytes,10,opt,name=ordering_key,json=orderingKey,proto3" json:"ordering_key,omitempty"`
 	// Entries with the same bus, publishing account, source, ordering key and token are stored once within the bus's
 	// deduplication window. It has the form of a key. Empty means the value at the bus's `client_token_path`, if any.
-	// Needs feature level 3.
+	//
+	// A repeat does not extend the window. A repeat with another detail, detail type, time or resources fails with
+	// ENTRY_TOKEN_REUSED. The detail is compared as text. The trace context may differ, and the time is not compared if
+	// both entries leave it out.
+	//
+	// A new token fails with THROTTLED while the bus's account has used up its share of ids. No token is forgotten early.
 	ClientToken   string `protobuf:"bytes,11,opt,name=client_token,json=clientToken,proto3" json:"client_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

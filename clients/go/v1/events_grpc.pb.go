@@ -38,6 +38,23 @@ type EventsClient interface {
 	// whole call fails if the remaining entries are invalid as a batch, for example too large. A call with no entries or
 	// more than ten is authorized as a whole before it is validated. If the response is lost, the events may have been
 	// stored: repeat only entries with a `client_token`, or ask with `resolve` first.
+	//
+	// The entries of one call are accepted in their order. If an entry fails, later entries with the same ordering key
+	// are not stored. They fail with THROTTLED if the first failure was temporary, and otherwise with
+	// ENTRY_PREDECESSOR_FAILED. Concurrent calls have no order, even on one stream.
+	//
+	// To retry without duplicates and without client tokens, as the client packages do:
+	//
+	//   - Give each attempt a new, random `attempt_id`.
+	//   - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
+	//     attempt, so that it stores nothing more. You can repeat this call on any node.
+	//   - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
+	//     an event id were stored.
+	//   - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
+	//     the entries after it.
+	//
+	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
+	// share of ids.
 	PutEvents(ctx context.Context, in *PutEventsRequest, opts ...grpc.CallOption) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that
@@ -110,6 +127,23 @@ type EventsServer interface {
 	// whole call fails if the remaining entries are invalid as a batch, for example too large. A call with no entries or
 	// more than ten is authorized as a whole before it is validated. If the response is lost, the events may have been
 	// stored: repeat only entries with a `client_token`, or ask with `resolve` first.
+	//
+	// The entries of one call are accepted in their order. If an entry fails, later entries with the same ordering key
+	// are not stored. They fail with THROTTLED if the first failure was temporary, and otherwise with
+	// ENTRY_PREDECESSOR_FAILED. Concurrent calls have no order, even on one stream.
+	//
+	// To retry without duplicates and without client tokens, as the client packages do:
+	//
+	//   - Give each attempt a new, random `attempt_id`.
+	//   - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
+	//     attempt, so that it stores nothing more. You can repeat this call on any node.
+	//   - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
+	//     an event id were stored.
+	//   - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
+	//     the entries after it.
+	//
+	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
+	// share of ids.
 	PutEvents(context.Context, *PutEventsRequest) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that

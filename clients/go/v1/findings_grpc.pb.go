@@ -33,21 +33,97 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages detectors and imports findings. Findings are events on the account's default bus. Needs feature level 2.
+// Manages detectors and imports findings. A finding is an event on the account's default bus, and the event's `id`
+// identifies it. Its detail has these fields, each only where it applies:
+//
+// - `type`: what was found.
+// - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
+// - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
+// - `title`: a sentence for people. Its wording may change.
+// - `resource`: what the finding is about. The event's `resources` has it too.
+// - `principal`: the ARN of the user or role that acted.
+// - `accessKeyId`: the key that was changed, or else the caller's key.
+// - `evidence`: details that depend on the type.
+// - `importedBy` and `original`: the importer's ARN, and the imported document.
+//
+// A response target acts only on events of its rule's account and region that came from no other bus. Its input can
+// name the object, and an input transformer can take that name from the event. If its call is denied or the object does
+// not exist, the event becomes a dead letter. A response's calls make no findings. `bascule target test` checks a
+// response's permissions and object, and changes nothing.
+//
+// A response's audit record has the listener `response`, the rule in `userIdentity.origin`, and the finding's id as the
+// session's name. `bascule audit lookup --username ID` therefore finds all responses to one finding.
+//
+// With the rules in `deploy/findings`, a finding about an exempt user is still published, and its response becomes a
+// dead letter.
 type FindingsClient interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
-	// Findings quote audit records, so this also needs cloudtrail:LookupEvents.
+	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
+	//
+	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
+	//     the last five `calls`.
+	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
+	//     detector is created, or gets a new public policy. The evidence has `message`, `example` and `undecided`.
+	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
+	//     evidence has `count` and the first five `statements`.
+	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
+	//     account's unit and settings. The evidence is the call.
+	//   - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
+	//     evidence is the call, with `status`.
+	//   - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
+	//     severity is low if the key is enabled, restored or rotated. The evidence is the call.
+	//   - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
+	//     high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
+	//     evidence has `holder`, `identity`, `serialNumber` and `expires`.
+	//
+	// A call in the evidence has `operation`, `action`, `resource`, `time`, `caller`, `accessKeyId`, `sourceIpAddress`
+	// and `requestId`. The request id leads to the call's audit record.
+	//
+	// Denials count only if the caller was authenticated. They count in the caller's account, on all nodes together, and
+	// a batch counts as one call. Each access key counts separately, and all sessions of a role count together. Calls
+	// with credentials from `GetSessionToken` count for their user, but the finding names no key. After a finding, the
+	// caller's denials are ignored for a minute, or for the window if that is shorter.
+	//
+	// A change of leader can, rarely, repeat a finding. A call makes no finding if it is more than an hour old when its
+	// audit record can first be read.
+	//
+	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
+	// cannot be stored yet.
 	CreateDetector(ctx context.Context, in *CreateDetectorRequest, opts ...grpc.CallOption) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(ctx context.Context, in *DescribeDetectorRequest, opts ...grpc.CallOption) (*DescribeDetectorResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. Also needs `cloudtrail:LookupEvents`.
 	UpdateDetector(ctx context.Context, in *UpdateDetectorRequest, opts ...grpc.CallOption) (*UpdateDetectorResponse, error)
 	// Turns off the account's own findings.
 	DeleteDetector(ctx context.Context, in *DeleteDetectorRequest, opts ...grpc.CallOption) (*DeleteDetectorResponse, error)
 	// Lists the account's detectors.
 	ListDetectors(ctx context.Context, in *ListDetectorsRequest, opts ...grpc.CallOption) (*ListDetectorsResponse, error)
-	// Puts findings in ASFF or OCSF on the caller's default bus, with the source `bascule.findings`. Each fails or
-	// succeeds alone. A finding with the same content is stored once in 24 hours. Needs no detector.
+	// Puts findings on the caller's default bus, with the source `bascule.findings`. Each finding fails or succeeds
+	// alone. The call needs no detector. A `Deny` of `events:PutEvents` on the bus refuses it.
+	//
+	// A finding with the same content is stored once in 24 hours, so you can repeat an import. A finding that matched no
+	// rule or archive is not remembered. An updated finding is a new event. Its `evidence` has `format`, `id` and
+	// `product`.
+	//
+	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
+	// follows:
+	//
+	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, passed or a sample.
+	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	// - The event's time is `UpdatedAt`.
+	//
+	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
+	// `metadata.product` and the finding's `uid`. It is read as follows:
+	//
+	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived or passed.
+	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	// - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(ctx context.Context, in *ImportFindingsRequest, opts ...grpc.CallOption) (*ImportFindingsResponse, error)
 }
 
@@ -123,21 +199,97 @@ func (c *findingsClient) ImportFindings(ctx context.Context, in *ImportFindingsR
 // All implementations must embed UnimplementedFindingsServer
 // for forward compatibility.
 //
-// Manages detectors and imports findings. Findings are events on the account's default bus. Needs feature level 2.
+// Manages detectors and imports findings. A finding is an event on the account's default bus, and the event's `id`
+// identifies it. Its detail has these fields, each only where it applies:
+//
+// - `type`: what was found.
+// - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
+// - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
+// - `title`: a sentence for people. Its wording may change.
+// - `resource`: what the finding is about. The event's `resources` has it too.
+// - `principal`: the ARN of the user or role that acted.
+// - `accessKeyId`: the key that was changed, or else the caller's key.
+// - `evidence`: details that depend on the type.
+// - `importedBy` and `original`: the importer's ARN, and the imported document.
+//
+// A response target acts only on events of its rule's account and region that came from no other bus. Its input can
+// name the object, and an input transformer can take that name from the event. If its call is denied or the object does
+// not exist, the event becomes a dead letter. A response's calls make no findings. `bascule target test` checks a
+// response's permissions and object, and changes nothing.
+//
+// A response's audit record has the listener `response`, the rule in `userIdentity.origin`, and the finding's id as the
+// session's name. `bascule audit lookup --username ID` therefore finds all responses to one finding.
+//
+// With the rules in `deploy/findings`, a finding about an exempt user is still published, and its response becomes a
+// dead letter.
 type FindingsServer interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
-	// Findings quote audit records, so this also needs cloudtrail:LookupEvents.
+	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
+	//
+	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
+	//     the last five `calls`.
+	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
+	//     detector is created, or gets a new public policy. The evidence has `message`, `example` and `undecided`.
+	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
+	//     evidence has `count` and the first five `statements`.
+	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
+	//     account's unit and settings. The evidence is the call.
+	//   - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
+	//     evidence is the call, with `status`.
+	//   - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
+	//     severity is low if the key is enabled, restored or rotated. The evidence is the call.
+	//   - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
+	//     high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
+	//     evidence has `holder`, `identity`, `serialNumber` and `expires`.
+	//
+	// A call in the evidence has `operation`, `action`, `resource`, `time`, `caller`, `accessKeyId`, `sourceIpAddress`
+	// and `requestId`. The request id leads to the call's audit record.
+	//
+	// Denials count only if the caller was authenticated. They count in the caller's account, on all nodes together, and
+	// a batch counts as one call. Each access key counts separately, and all sessions of a role count together. Calls
+	// with credentials from `GetSessionToken` count for their user, but the finding names no key. After a finding, the
+	// caller's denials are ignored for a minute, or for the window if that is shorter.
+	//
+	// A change of leader can, rarely, repeat a finding. A call makes no finding if it is more than an hour old when its
+	// audit record can first be read.
+	//
+	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
+	// cannot be stored yet.
 	CreateDetector(context.Context, *CreateDetectorRequest) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(context.Context, *DescribeDetectorRequest) (*DescribeDetectorResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. Also needs `cloudtrail:LookupEvents`.
 	UpdateDetector(context.Context, *UpdateDetectorRequest) (*UpdateDetectorResponse, error)
 	// Turns off the account's own findings.
 	DeleteDetector(context.Context, *DeleteDetectorRequest) (*DeleteDetectorResponse, error)
 	// Lists the account's detectors.
 	ListDetectors(context.Context, *ListDetectorsRequest) (*ListDetectorsResponse, error)
-	// Puts findings in ASFF or OCSF on the caller's default bus, with the source `bascule.findings`. Each fails or
-	// succeeds alone. A finding with the same content is stored once in 24 hours. Needs no detector.
+	// Puts findings on the caller's default bus, with the source `bascule.findings`. Each finding fails or succeeds
+	// alone. The call needs no detector. A `Deny` of `events:PutEvents` on the bus refuses it.
+	//
+	// A finding with the same content is stored once in 24 hours, so you can repeat an import. A finding that matched no
+	// rule or archive is not remembered. An updated finding is a new event. Its `evidence` has `format`, `id` and
+	// `product`.
+	//
+	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
+	// follows:
+	//
+	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, passed or a sample.
+	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	// - The event's time is `UpdatedAt`.
+	//
+	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
+	// `metadata.product` and the finding's `uid`. It is read as follows:
+	//
+	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived or passed.
+	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	// - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(context.Context, *ImportFindingsRequest) (*ImportFindingsResponse, error)
 	mustEmbedUnimplementedFindingsServer()
 }

@@ -283,7 +283,7 @@ func (EventOutcome) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_v1_history_proto_rawDescGZIP(), []int{2}
 }
 
-// Why an event did or did not arrive. docs/operate/history.md says what to do for each.
+// Why an event did or did not arrive. docs/reference/event-reasons.md says what to do for each.
 type DiagnosisReason int32
 
 const (
@@ -597,8 +597,10 @@ type ExplainEventResponse struct {
 	Event string `protobuf:"bytes,6,opt,name=event,proto3" json:"event,omitempty"`
 	// Each time that the event reached the bus, oldest first: its put, and any replays and redrives. At most 10.
 	Arrivals []*EventArrival `protobuf:"bytes,7,rep,name=arrivals,proto3" json:"arrivals,omitempty"`
-	// Rules that did not get the event although they match it now, or nearly do; the closest first. They are evaluated
-	// as they are now.
+	// Rules that did not get the event although they match it now, or nearly do; the closest first. They are evaluated as
+	// they are now. A rule nearly matches if at least half of its fields match, or if its strings look like misspellings
+	// of the event's strings. There are at most five rules of this bus. If no rule got the event, there are also up to
+	// three matching rules of other buses. A note says if the limit of 5 million comparisons left rules out.
 	MissedRules []*MissedRule `protobuf:"bytes,8,rep,name=missed_rules,json=missedRules,proto3" json:"missed_rules,omitempty"`
 	// What this answer leaves out, in sentences.
 	Notes []string `protobuf:"bytes,9,rep,name=notes,proto3" json:"notes,omitempty"`
@@ -948,7 +950,8 @@ func (x *EventOrigin) GetCallId() string {
 // The delivery of an event to one target.
 type ExplainedDelivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Name of the rule or schedule. This and the next two are empty if the target was removed before its names were recorded.
+	// Name of the rule or schedule. This field, `target_id` and `target_arn` are empty if the target was removed before
+	// its names were recorded.
 	RuleName string `protobuf:"bytes,1,opt,name=rule_name,json=ruleName,proto3" json:"rule_name,omitempty"`
 	// Id of the target.
 	TargetId string `protobuf:"bytes,2,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
@@ -1182,7 +1185,9 @@ type MissedRule struct {
 	EventBusName string `protobuf:"bytes,2,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// Why it did not get the event.
 	Diagnosis *Diagnosis `protobuf:"bytes,3,opt,name=diagnosis,proto3" json:"diagnosis,omitempty"`
-	// Up to 10 fields that do not match. With `$or`, those of the closest alternative.
+	// Up to 10 fields that do not match. With `$or`, those of the closest alternative. If the caller may see the event,
+	// the diagnosis also points out a field with another case or depth, and a string in place of a number. The search for
+	// such fields reads the event's outermost 5,000 values, down to 10 levels.
 	Mismatches    []*FieldMismatch `protobuf:"bytes,4,rep,name=mismatches,proto3" json:"mismatches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1382,7 +1387,7 @@ type SearchEventsRequest struct {
 	EndTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=end_time,json=endTime,proto3" json:"end_time,omitempty"`
 	// Only events that a validator found invalid, in any mode.
 	InvalidOnly bool `protobuf:"varint,7,opt,name=invalid_only,json=invalidOnly,proto3" json:"invalid_only,omitempty"`
-	// Only events that match this pattern, at most 4,096 characters. Needs `bascule:GetEvent` and feature level 3.
+	// Only events that match this pattern, at most 4,096 characters. Also needs `bascule:GetEvent`.
 	EventPattern string `protobuf:"bytes,8,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
 	// For a group of schedules: only the runs of the schedule with this name.
 	Schedule string `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
@@ -1505,10 +1510,11 @@ func (x *SearchEventsRequest) GetPageToken() string {
 type SearchEventsResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// One item per arrival, newest first. So an event that was replayed or redriven is listed again.
+	// The earlier item keeps its old outcome.
 	Events []*RecentEvent `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	// How complete the history is.
 	Coverage *HistoryCoverage `protobuf:"bytes,2,opt,name=coverage,proto3" json:"coverage,omitempty"`
-	// Whether the events were compared with a pattern. Nodes of release 0.3.0 ignore `event_pattern`.
+	// Whether the events were compared with a pattern. False if an older node ignored `event_pattern`.
 	PatternApplied bool `protobuf:"varint,3,opt,name=pattern_applied,json=patternApplied,proto3" json:"pattern_applied,omitempty"`
 	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`

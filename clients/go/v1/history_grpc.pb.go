@@ -29,15 +29,30 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Says what became of recent events. Any node answers, after asking all others. Both operations need
-// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2. With
-// `schedule-group/NAME` in place of a bus, they are about the runs of that group's schedules, and need the right on it.
+// Says what happened to recent events. Any node answers, after asking all others. The answer names the nodes that did
+// not respond within 5 seconds.
+//
+// Both calls need `bascule:ReadEventHistory` on the bus, and `kms:Decrypt` if the bus has a customer-managed key. The
+// audit bus also needs the right to read the audit log. To ask about the runs of schedules, give `schedule-group/NAME`
+// in place of the bus. The action then applies to that group.
+//
+// A node keeps the content of `history.payloads_per_second` stored events per bus and second, and of as many unmatched
+// and refused events. By default, a burst may have 10,000 stored events and 2,000 others. When free space falls below
+// 1.25 times `storage.refuse_free`, the history shrinks, at most to a 64th of its size. An event's file is deleted up
+// to a sixteenth of `history.max_age` after the event stops being shown.
+//
+// Answers report gaps in the history, but a missing delivery attempt may show only as a jump in the attempt numbers.
+// A new bus with the name of a deleted bus does not inherit its history.
 type EventHistoryClient interface {
-	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown
-	// id is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. The event's text and
-	// the values of its fields are returned only to a caller who also has `bascule:GetEvent` on the bus.
+	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown id
+	// is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. A pending event is
+	// explained even if the history no longer has it, but without its attempts.
+	//
+	// Only a caller who also has `bascule:GetEvent` on the bus gets the event's text, the values of its fields, what
+	// errors quote, and whether the event matches rules that were created or changed after it.
 	ExplainEvent(ctx context.Context, in *ExplainEventRequest, opts ...grpc.CallOption) (*ExplainEventResponse, error)
-	// Lists the recent events of a bus, newest first. A page may be short or empty and still have a token.
+	// Lists the recent events of a bus, newest first. A page may be short or empty and still have a token. A delivery
+	// that was pending when its target was removed can stay listed as pending. `ExplainEvent` reports it as cancelled.
 	SearchEvents(ctx context.Context, in *SearchEventsRequest, opts ...grpc.CallOption) (*SearchEventsResponse, error)
 }
 
@@ -73,15 +88,30 @@ func (c *eventHistoryClient) SearchEvents(ctx context.Context, in *SearchEventsR
 // All implementations must embed UnimplementedEventHistoryServer
 // for forward compatibility.
 //
-// Says what became of recent events. Any node answers, after asking all others. Both operations need
-// `bascule:ReadEventHistory` on the bus, `kms:Decrypt` if it has a customer-managed key, and feature level 2. With
-// `schedule-group/NAME` in place of a bus, they are about the runs of that group's schedules, and need the right on it.
+// Says what happened to recent events. Any node answers, after asking all others. The answer names the nodes that did
+// not respond within 5 seconds.
+//
+// Both calls need `bascule:ReadEventHistory` on the bus, and `kms:Decrypt` if the bus has a customer-managed key. The
+// audit bus also needs the right to read the audit log. To ask about the runs of schedules, give `schedule-group/NAME`
+// in place of the bus. The action then applies to that group.
+//
+// A node keeps the content of `history.payloads_per_second` stored events per bus and second, and of as many unmatched
+// and refused events. By default, a burst may have 10,000 stored events and 2,000 others. When free space falls below
+// 1.25 times `storage.refuse_free`, the history shrinks, at most to a 64th of its size. An event's file is deleted up
+// to a sixteenth of `history.max_age` after the event stops being shown.
+//
+// Answers report gaps in the history, but a missing delivery attempt may show only as a jump in the attempt numbers.
+// A new bus with the name of a deleted bus does not inherit its history.
 type EventHistoryServer interface {
-	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown
-	// id is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. The event's text and
-	// the values of its fields are returned only to a caller who also has `bascule:GetEvent` on the bus.
+	// Explains where an event came from, which rules matched or nearly matched, and how each delivery went. An unknown id
+	// is not an error: the outcome is UNKNOWN, and the answer says how far the history reaches. A pending event is
+	// explained even if the history no longer has it, but without its attempts.
+	//
+	// Only a caller who also has `bascule:GetEvent` on the bus gets the event's text, the values of its fields, what
+	// errors quote, and whether the event matches rules that were created or changed after it.
 	ExplainEvent(context.Context, *ExplainEventRequest) (*ExplainEventResponse, error)
-	// Lists the recent events of a bus, newest first. A page may be short or empty and still have a token.
+	// Lists the recent events of a bus, newest first. A page may be short or empty and still have a token. A delivery
+	// that was pending when its target was removed can stay listed as pending. `ExplainEvent` reports it as cancelled.
 	SearchEvents(context.Context, *SearchEventsRequest) (*SearchEventsResponse, error)
 	mustEmbedUnimplementedEventHistoryServer()
 }

@@ -32,9 +32,16 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages aliases. `alias/NAME` can be used as a `kms_key_identifier`. A change also needs its action on the key.
+// Manages aliases. An alias is a further name for a key of the same account. Write it as `alias/NAME`, or as its ARN,
+// in any `kms_key_identifier`. An alias stays when its key is destroyed.
+//
+// Using an alias needs the permission on its key, not on the alias. Creating, updating or deleting an alias needs the
+// action on the alias, and also on its old and new key.
+//
+// Aliases that start with `alias/aws/`, such as `alias/aws/sqs`, mean the default encryption and need no permission.
+// The resource shows such an alias. A bus with such an alias cannot record full events in the audit log.
 type KeyAliasesClient interface {
-	// Creates an alias. Needs feature level 2.
+	// Creates an alias.
 	CreateKeyAlias(ctx context.Context, in *CreateKeyAliasRequest, opts ...grpc.CallOption) (*CreateKeyAliasResponse, error)
 	// Returns an alias.
 	DescribeKeyAlias(ctx context.Context, in *DescribeKeyAliasRequest, opts ...grpc.CallOption) (*DescribeKeyAliasResponse, error)
@@ -108,9 +115,16 @@ func (c *keyAliasesClient) ListKeyAliases(ctx context.Context, in *ListKeyAliase
 // All implementations must embed UnimplementedKeyAliasesServer
 // for forward compatibility.
 //
-// Manages aliases. `alias/NAME` can be used as a `kms_key_identifier`. A change also needs its action on the key.
+// Manages aliases. An alias is a further name for a key of the same account. Write it as `alias/NAME`, or as its ARN,
+// in any `kms_key_identifier`. An alias stays when its key is destroyed.
+//
+// Using an alias needs the permission on its key, not on the alias. Creating, updating or deleting an alias needs the
+// action on the alias, and also on its old and new key.
+//
+// Aliases that start with `alias/aws/`, such as `alias/aws/sqs`, mean the default encryption and need no permission.
+// The resource shows such an alias. A bus with such an alias cannot record full events in the audit log.
 type KeyAliasesServer interface {
-	// Creates an alias. Needs feature level 2.
+	// Creates an alias.
 	CreateKeyAlias(context.Context, *CreateKeyAliasRequest) (*CreateKeyAliasResponse, error)
 	// Returns an alias.
 	DescribeKeyAlias(context.Context, *DescribeKeyAliasRequest) (*DescribeKeyAliasResponse, error)

@@ -142,7 +142,19 @@ type CreateLogDeliverySourceRequest struct {
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// The name or ARN of a bus in this account. Empty means the default bus.
 	EventBusArn string `protobuf:"bytes,3,opt,name=event_bus_arn,json=eventBusArn,proto3" json:"event_bus_arn,omitempty"`
-	// `ERROR_LOGS`, `INFO_LOGS` or `TRACE_LOGS`: the records of exactly that level. Required.
+	// The source carries the records of exactly this level. Required. The levels have these message types:
+	//
+	//   - `ERROR_LOGS`: `EVENT_INGEST_FAILURE` (refused, quarantined or not stored), `INVOCATION_THROTTLE_START`
+	//     (deliveries wait for a rate limit; at most one a second per target and shard group, without an event id),
+	//     `INVOCATION_ATTEMPT_THROTTLE`, `INVOCATION_ATTEMPT_RETRYABLE_FAILURE` (also if a policy, key or link prevented
+	//     the attempt), `INVOCATION_ATTEMPT_PERMANENT_FAILURE`, `INVOCATION_DLQ`, `INVOCATION_FAILURE` and
+	//     `LOG_RECORDS_DROPPED`.
+	//   - `INFO_LOGS`: `EVENT_INGEST_SUCCESS`, `RULE_MATCH` (for each matching rule with targets),
+	//     `NO_STANDARD_RULES_MATCHED`, `INVOCATION_START` and `INVOCATION_SUCCESS`.
+	//   - `TRACE_LOGS`: `EVENT_RECEIPT`, `RULE_MATCH_START`, `INVOCATION_ATTEMPT_START` and `INVOCATION_ATTEMPT_SUCCESS`.
+	//
+	// The record of a step's start is written when the step ends, with the time of its start. Replays and redrives log
+	// their deliveries, but no arrival.
 	LogType string `protobuf:"bytes,4,opt,name=log_type,json=logType,proto3" json:"log_type,omitempty"`
 	// At most 50 tags. Setting them also needs `logs:TagResource`.
 	Tags map[string]string `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -1643,6 +1655,34 @@ type CreateLogDeliveryRequest struct {
 	// The ARN of a destination in this account. Required.
 	DeliveryDestinationArn string `protobuf:"bytes,4,opt,name=delivery_destination_arn,json=deliveryDestinationArn,proto3" json:"delivery_destination_arn,omitempty"`
 	// The top-level fields that records keep, separated by commas, such as `message_type,error`. Empty means all.
+	//
+	// A record has `resource_arn`, `event_id`, `invocation_id` (the delivery's id), `request_id` (of a put),
+	// `message_timestamp_ms`, `message_type`, `log_level`, `details` and `error`. Fields without a value are left out.
+	// The fields of `details` depend on the step:
+	//
+	//   - Receipt, ingest and start of matching: `caller_account_id`, `source_time_ms`, `source`, `detail_type` and
+	//     `resources`. With full detail, also `event_detail`.
+	//   - Match: `rule_arn`, `target_arns` and `invocation_ids`.
+	//   - Every step of a delivery: `rule_arn`, `role_arn`, `target_arn` and `target_id`.
+	//   - Start of a delivery or attempt: `attempt_count`. With full detail, also `target_input` and `target_properties`,
+	//     which has the target's own parameters and nothing of its connection. HTTP parameters show `***` for values that
+	//     are not paths into the event.
+	//   - End of an attempt: `attempt_type` (`FIRST` or `RETRY`), `attempt_count`, `invocation_status` (`SUCCESS` or a dead
+	//     letter's error code), `target_duration_ms` and `next_attempt_ms`.
+	//   - End of a delivery: `total_attempts`, `final_invocation_status`, `target_duration_ms` and
+	//     `ingestion_to_success_latency_ms`. After only one attempt, also `ingestion_to_start_latency_ms` and
+	//     `ingestion_to_complete_latency_ms`. After a failure, `dead_letter` (`QUEUE`, `BUS` or `DROPPED`). With full
+	//     detail, also `target_input` and `target_properties`. A delivery that expired while it waited has no input or
+	//     duration.
+	//   - `LOG_RECORDS_DROPPED`: `dropped_steps`, and the `reason` `QUEUE_FULL` or `WRITE_FAILED`.
+	//
+	// Event content is left out while the bus's key is not enabled. A record over 1 MB loses `target_input`,
+	// `target_properties`, `event_detail` and `resources`, in this order, until it fits. `dropped_fields` names the lost
+	// fields. Unlike EventBridge, Bascule logs no `target_response_body`. Bascule adds `target_id`, `next_attempt_ms`,
+	// `dead_letter`, the `error_code` of a refused event, and `LOG_RECORDS_DROPPED`.
+	//
+	// When a bus logs to an OpenTelemetry collector, each OTLP record has this JSON as its body, the message type as its
+	// event name, and the bus's ARN in `cloud.resource_id`.
 	RecordFields string `protobuf:"bytes,5,opt,name=record_fields,json=recordFields,proto3" json:"record_fields,omitempty"`
 	// At most 5 characters. It has no effect, because records are JSON.
 	FieldDelimiter string `protobuf:"bytes,10,opt,name=field_delimiter,json=fieldDelimiter,proto3" json:"field_delimiter,omitempty"`

@@ -43,7 +43,15 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages log deliveries, as in CloudWatch Logs. A delivery joins a source, which is one level of a bus's log, with a
-// destination, which is a log group. Changes need feature level 2.
+// destination, which is a log group. The bus's own log level decides which records exist.
+//
+// While a bus has deliveries, they replace its default log group. A log group that the bus names, the file and the
+// collector still get every record. While its log is on, an update of the bus needs `logs:PutLogEvents` on the groups
+// of its deliveries. A resource control policy or a log policy can deny the writes. After the last delivery is deleted,
+// records go to the default log group again.
+//
+// Unlike in AWS, a bus or log group cannot be deleted while a source or destination names it. S3, Firehose, other
+// accounts and the policies of destinations are not supported.
 type LogDeliveriesClient interface {
 	// Creates a source. It also needs `events:AllowVendedLogDeliveryForResource` on the bus.
 	CreateLogDeliverySource(ctx context.Context, in *CreateLogDeliverySourceRequest, opts ...grpc.CallOption) (*CreateLogDeliverySourceResponse, error)
@@ -52,6 +60,8 @@ type LogDeliveriesClient interface {
 	// Changes the description of a source.
 	UpdateLogDeliverySource(ctx context.Context, in *UpdateLogDeliverySourceRequest, opts ...grpc.CallOption) (*UpdateLogDeliverySourceResponse, error)
 	// Deletes a source that no delivery uses.
+	//
+	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDeliverySource(ctx context.Context, in *DeleteLogDeliverySourceRequest, opts ...grpc.CallOption) (*DeleteLogDeliverySourceResponse, error)
 	// Lists the sources in order of name.
 	ListLogDeliverySources(ctx context.Context, in *ListLogDeliverySourcesRequest, opts ...grpc.CallOption) (*ListLogDeliverySourcesResponse, error)
@@ -59,20 +69,30 @@ type LogDeliveriesClient interface {
 	CreateLogDeliveryDestination(ctx context.Context, in *CreateLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*CreateLogDeliveryDestinationResponse, error)
 	// Returns a destination.
 	DescribeLogDeliveryDestination(ctx context.Context, in *DescribeLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*DescribeLogDeliveryDestinationResponse, error)
-	// Changes the fields that are present. Another log group also needs what creating its deliveries needs.
+	// Changes the fields that are present. To change the log group, you also need the permissions to create the
+	// destination's deliveries.
+	//
+	// - A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call, unless only the description changes.
+	// - A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	UpdateLogDeliveryDestination(ctx context.Context, in *UpdateLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*UpdateLogDeliveryDestinationResponse, error)
 	// Deletes a destination that no delivery uses.
+	//
+	// A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	DeleteLogDeliveryDestination(ctx context.Context, in *DeleteLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*DeleteLogDeliveryDestinationResponse, error)
 	// Lists the destinations in order of name.
 	ListLogDeliveryDestinations(ctx context.Context, in *ListLogDeliveryDestinationsRequest, opts ...grpc.CallOption) (*ListLogDeliveryDestinationsResponse, error)
-	// Creates a delivery. It also needs what creating its source and destination needs on the bus and the log group, and
-	// `bascule:TailEvents` on a bus that logs event content.
+	// Creates a delivery. Also needs `events:AllowVendedLogDeliveryForResource` on the bus, `logs:PutLogEvents` on the
+	// log group, and `bascule:TailEvents` on a bus that logs event content.
+	//
+	// A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call.
 	CreateLogDelivery(ctx context.Context, in *CreateLogDeliveryRequest, opts ...grpc.CallOption) (*CreateLogDeliveryResponse, error)
 	// Returns a delivery.
 	DescribeLogDelivery(ctx context.Context, in *DescribeLogDeliveryRequest, opts ...grpc.CallOption) (*DescribeLogDeliveryResponse, error)
-	// Changes the fields that are present. It needs what creating the delivery needs.
+	// Changes the fields that are present. Also needs the further permissions of `CreateLogDelivery`.
 	UpdateLogDelivery(ctx context.Context, in *UpdateLogDeliveryRequest, opts ...grpc.CallOption) (*UpdateLogDeliveryResponse, error)
 	// Deletes a delivery.
+	//
+	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDelivery(ctx context.Context, in *DeleteLogDeliveryRequest, opts ...grpc.CallOption) (*DeleteLogDeliveryResponse, error)
 	// Lists the deliveries in order of name.
 	ListLogDeliveries(ctx context.Context, in *ListLogDeliveriesRequest, opts ...grpc.CallOption) (*ListLogDeliveriesResponse, error)
@@ -241,7 +261,15 @@ func (c *logDeliveriesClient) ListLogDeliveries(ctx context.Context, in *ListLog
 // for forward compatibility.
 //
 // Manages log deliveries, as in CloudWatch Logs. A delivery joins a source, which is one level of a bus's log, with a
-// destination, which is a log group. Changes need feature level 2.
+// destination, which is a log group. The bus's own log level decides which records exist.
+//
+// While a bus has deliveries, they replace its default log group. A log group that the bus names, the file and the
+// collector still get every record. While its log is on, an update of the bus needs `logs:PutLogEvents` on the groups
+// of its deliveries. A resource control policy or a log policy can deny the writes. After the last delivery is deleted,
+// records go to the default log group again.
+//
+// Unlike in AWS, a bus or log group cannot be deleted while a source or destination names it. S3, Firehose, other
+// accounts and the policies of destinations are not supported.
 type LogDeliveriesServer interface {
 	// Creates a source. It also needs `events:AllowVendedLogDeliveryForResource` on the bus.
 	CreateLogDeliverySource(context.Context, *CreateLogDeliverySourceRequest) (*CreateLogDeliverySourceResponse, error)
@@ -250,6 +278,8 @@ type LogDeliveriesServer interface {
 	// Changes the description of a source.
 	UpdateLogDeliverySource(context.Context, *UpdateLogDeliverySourceRequest) (*UpdateLogDeliverySourceResponse, error)
 	// Deletes a source that no delivery uses.
+	//
+	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDeliverySource(context.Context, *DeleteLogDeliverySourceRequest) (*DeleteLogDeliverySourceResponse, error)
 	// Lists the sources in order of name.
 	ListLogDeliverySources(context.Context, *ListLogDeliverySourcesRequest) (*ListLogDeliverySourcesResponse, error)
@@ -257,20 +287,30 @@ type LogDeliveriesServer interface {
 	CreateLogDeliveryDestination(context.Context, *CreateLogDeliveryDestinationRequest) (*CreateLogDeliveryDestinationResponse, error)
 	// Returns a destination.
 	DescribeLogDeliveryDestination(context.Context, *DescribeLogDeliveryDestinationRequest) (*DescribeLogDeliveryDestinationResponse, error)
-	// Changes the fields that are present. Another log group also needs what creating its deliveries needs.
+	// Changes the fields that are present. To change the log group, you also need the permissions to create the
+	// destination's deliveries.
+	//
+	// - A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call, unless only the description changes.
+	// - A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	UpdateLogDeliveryDestination(context.Context, *UpdateLogDeliveryDestinationRequest) (*UpdateLogDeliveryDestinationResponse, error)
 	// Deletes a destination that no delivery uses.
+	//
+	// A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	DeleteLogDeliveryDestination(context.Context, *DeleteLogDeliveryDestinationRequest) (*DeleteLogDeliveryDestinationResponse, error)
 	// Lists the destinations in order of name.
 	ListLogDeliveryDestinations(context.Context, *ListLogDeliveryDestinationsRequest) (*ListLogDeliveryDestinationsResponse, error)
-	// Creates a delivery. It also needs what creating its source and destination needs on the bus and the log group, and
-	// `bascule:TailEvents` on a bus that logs event content.
+	// Creates a delivery. Also needs `events:AllowVendedLogDeliveryForResource` on the bus, `logs:PutLogEvents` on the
+	// log group, and `bascule:TailEvents` on a bus that logs event content.
+	//
+	// A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call.
 	CreateLogDelivery(context.Context, *CreateLogDeliveryRequest) (*CreateLogDeliveryResponse, error)
 	// Returns a delivery.
 	DescribeLogDelivery(context.Context, *DescribeLogDeliveryRequest) (*DescribeLogDeliveryResponse, error)
-	// Changes the fields that are present. It needs what creating the delivery needs.
+	// Changes the fields that are present. Also needs the further permissions of `CreateLogDelivery`.
 	UpdateLogDelivery(context.Context, *UpdateLogDeliveryRequest) (*UpdateLogDeliveryResponse, error)
 	// Deletes a delivery.
+	//
+	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDelivery(context.Context, *DeleteLogDeliveryRequest) (*DeleteLogDeliveryResponse, error)
 	// Lists the deliveries in order of name.
 	ListLogDeliveries(context.Context, *ListLogDeliveriesRequest) (*ListLogDeliveriesResponse, error)

@@ -47,6 +47,16 @@ type LogGroup struct {
 	StoredBytes *uint64 `protobuf:"varint,9,opt,name=stored_bytes,json=storedBytes,proto3,oneof" json:"stored_bytes,omitempty"`
 	// If the group was created by its first write: the buses and schedule groups that have written to it. Its readers
 	// must not be denied their events.
+	//
+	// A group can have 128 sources. Its events keep the customer-managed key of the bus that wrote them, until the group
+	// gets its own key. Disabling or destroying the bus's key affects those events too.
+	//
+	// Readers need `bascule:TailEvents` on each of these buses and `kms:Decrypt` on their keys. For a schedule group,
+	// they need `scheduler:GetSchedule` on `schedule/GROUP/*`. If the cluster does not require read access, only the keys
+	// need an Allow, and the other actions must not be denied.
+	//
+	// A Deny of these actions also forbids deleting the group or a stream, and setting its retention or key. If the
+	// cluster requires read access, those changes need `kms:Decrypt` too.
 	SourceArns []string `protobuf:"bytes,10,rep,name=source_arns,json=sourceArns,proto3" json:"source_arns,omitempty"`
 	// When it was created.
 	CreationTime *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=creation_time,json=creationTime,proto3" json:"creation_time,omitempty"`
@@ -179,8 +189,9 @@ type CreateLogGroupRequest struct {
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// `STANDARD`, the default, or `INFREQUENT_ACCESS`. It cannot be changed later.
 	LogGroupClass string `protobuf:"bytes,3,opt,name=log_group_class,json=logGroupClass,proto3" json:"log_group_class,omitempty"`
-	// Days that an event is kept after it was stored: one of the periods of CloudWatch Logs, from 1 to 3,653; 0 means
-	// forever. Setting it also needs `logs:PutRetentionPolicy`.
+	// Days that an event is kept after it was stored; 0 means forever. The other values are 1, 3, 5, 7, 14, 30, 60, 90,
+	// 120, 150, 180, 365, 400, 545, 731, 1096, 1827, 2192, 2557, 2922, 3288 and 3653. Setting it also needs
+	// `logs:PutRetentionPolicy`.
 	RetentionDays uint32 `protobuf:"varint,5,opt,name=retention_days,json=retentionDays,proto3" json:"retention_days,omitempty"`
 	// Name or ARN of an encryption key; empty for the cluster's.
 	KmsKeyIdentifier string `protobuf:"bytes,6,opt,name=kms_key_identifier,json=kmsKeyIdentifier,proto3" json:"kms_key_identifier,omitempty"`
@@ -726,7 +737,8 @@ type ListLogGroupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Only names with this prefix, at most 512 characters.
 	NamePrefix string `protobuf:"bytes,1,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
-	// Only names that contain one of these at most 50 texts. `^` ties a text to the start of the name, and `$` to its end.
+	// Only names that contain one of these at most 50 texts. `^` ties a text to the start of the name, and `$` to its
+	// end.
 	NamePatterns []string `protobuf:"bytes,2,rep,name=name_patterns,json=namePatterns,proto3" json:"name_patterns,omitempty"`
 	// Only groups of this class; empty for all.
 	LogGroupClass string `protobuf:"bytes,3,opt,name=log_group_class,json=logGroupClass,proto3" json:"log_group_class,omitempty"`
@@ -869,6 +881,11 @@ func (x *ListLogGroupsResponse) GetNextPageToken() string {
 }
 
 // One log stream.
+//
+// Log targets write to the stream `events`, and delivery logs write to the stream `delivery-log`. The first write
+// creates each of them. A log target's message is the event or the target's input, and its time is that of the
+// delivery. As in EventBridge, an input of the form `{"timestamp": TIME, "message": "TEXT"}` sets the time and the
+// message.
 type LogStream struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Name, 1 to 512 bytes without `:`, `*` and control characters.
@@ -877,7 +894,7 @@ type LogStream struct {
 	Arn string `protobuf:"bytes,2,opt,name=arn,proto3" json:"arn,omitempty"`
 	// When it was created.
 	CreationTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=creation_time,json=creationTime,proto3" json:"creation_time,omitempty"`
-	// The time of its last event, if that is among the group's most recent ones.
+	// The time of its last event, if that is among the group's most recent ones: about 1,000 events or 1 MiB.
 	LastEventTime *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=last_event_time,json=lastEventTime,proto3" json:"last_event_time,omitempty"`
 	// When that event was stored.
 	LastIngestionTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_ingestion_time,json=lastIngestionTime,proto3" json:"last_ingestion_time,omitempty"`

@@ -38,30 +38,83 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages, writes and reads log groups. Needs feature level 2.
+// Manages, writes and reads log groups.
+//
+// Calls reach only the log groups of the caller's account. Events are stored like those of an archive: backups include
+// them, and the cluster's status reports gaps. All events of one log group are in one shard group, which limits its
+// write rate. While a group's key is disabled, reads and writes are refused, and deliveries wait.
+//
+// If a log target or a delivery log names a missing group, its first write can create an automatic group. No group is
+// created if a policy denies `logs:CreateLogGroup` to the target's role or to the service, or if the account has
+// reached its limit of groups. The target's events are then retried, and finally become dead letters. If the ARN has
+// another region or account, or an invalid name, they become dead letters with NO_RESOURCE. In all these cases, a
+// delivery log drops its records and counts them.
+//
+// Events with a customer-managed key do not go to the daemon's log in place of a missing group. This includes events
+// that were forwarded, replayed or resent from a bus or archive with such a key, even from another region. The delivery
+// log of a bus without a key can still go to the daemon's log, but leaves out the fields of those events.
 type LogGroupsClient interface {
-	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their
-	// first write has created it and no call has changed it since, this sets its settings and keeps its events.
+	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their first write
+	// has created it and no call has changed it since, this sets its settings and keeps its events.
+	//
+	// An automatic group keeps its extra protection after this call. Giving the group a key also needs
+	// `kms:GenerateDataKey` on that key.
+	//
+	// If a target or a delivery log already names the new group, the caller needs read access to every bus, queue and
+	// group of schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`,
+	// unless the caller may change the sender's own setting. A delivery log with event content needs the `Allow` in any
+	// case.
 	CreateLogGroup(ctx context.Context, in *CreateLogGroupRequest, opts ...grpc.CallOption) (*CreateLogGroupResponse, error)
-	// Returns a log group with its count and size. Needs `logs:DescribeLogGroups`.
+	// Returns a log group with its count and size.
 	DescribeLogGroup(ctx context.Context, in *DescribeLogGroupRequest, opts ...grpc.CallOption) (*DescribeLogGroupResponse, error)
-	// Changes the fields that are present and leaves the others as they are. Each field needs its own action.
+	// Changes the fields that are present and leaves the others as they are. Each field needs its own action. If the
+	// group has or gets a key, the call also needs `kms:GenerateDataKey` on that key.
+	//
+	// A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	UpdateLogGroup(ctx context.Context, in *UpdateLogGroupRequest, opts ...grpc.CallOption) (*UpdateLogGroupResponse, error)
 	// Deletes a log group with its streams and events.
+	//
+	// A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
 	DeleteLogGroup(ctx context.Context, in *DeleteLogGroupRequest, opts ...grpc.CallOption) (*DeleteLogGroupResponse, error)
-	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`.
+	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`. On the AWS
+	// endpoint, ListLogGroups needs the same action.
 	ListLogGroups(ctx context.Context, in *ListLogGroupsRequest, opts ...grpc.CallOption) (*ListLogGroupsResponse, error)
 	// Creates a log stream.
 	CreateLogStream(ctx context.Context, in *CreateLogStreamRequest, opts ...grpc.CallOption) (*CreateLogStreamResponse, error)
 	// Deletes a log stream. Its events become unreadable, and keep their space until they expire.
 	DeleteLogStream(ctx context.Context, in *DeleteLogStreamRequest, opts ...grpc.CallOption) (*DeleteLogStreamResponse, error)
-	// Lists the streams of a log group. Needs `logs:DescribeLogStreams`.
+	// Lists the streams of a log group.
+	//
+	// On the AWS endpoint, DescribeLogStreams has no `firstEventTimestamp`.
 	ListLogStreams(ctx context.Context, in *ListLogStreamsRequest, opts ...grpc.CallOption) (*ListLogStreamsResponse, error)
 	// Adds events to a log stream.
+	//
+	// If a call with thousands of events fails, its first part may have been stored. The caller must not be denied
+	// `kms:GenerateDataKey` on the group's key.
+	//
+	// Naming a group in a target or a delivery log needs the same permissions. If that group is missing and the cluster
+	// requires log groups, the caller also must not be denied `logs:CreateLogGroup`. A target or a delivery log stops
+	// writing at a Deny of `logs:PutLogEvents` on its stream. It also stops at a Deny that has `logs:CreateLogStream` in
+	// its `Action`, even if the stream exists.
 	PutLogEvents(ctx context.Context, in *PutLogEventsRequest, opts ...grpc.CallOption) (*PutLogEventsResponse, error)
-	// Reads one log stream, in either direction.
+	// Reads one log stream, in either direction. Also needs `kms:Decrypt` on the group's key.
 	GetLogEvents(ctx context.Context, in *GetLogEventsRequest, opts ...grpc.CallOption) (*GetLogEventsResponse, error)
 	// Searches the streams of a log group.
+	//
+	// Also needs `kms:Decrypt` on the group's key. A policy can name one stream as `log-group:NAME:log-stream:STREAM`,
+	// but `logs:FilterLogEvents` on the group reads all streams.
+	//
+	// The filter is one of these:
+	//
+	//   - `ERROR "not found"` matches messages that contain all terms. Case matters.
+	//   - `ERROR -timeout` matches messages that contain the first term and not the second.
+	//   - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
+	//   - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
+	//     stand for a key or an index.
+	//   - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
+	//     `IS NULL` and `NOT EXISTS`.
+	//
+	// Regular expressions (`%…%`) and space-delimited fields (`[…]`) are refused.
 	FilterLogEvents(ctx context.Context, in *FilterLogEventsRequest, opts ...grpc.CallOption) (*FilterLogEventsResponse, error)
 }
 
@@ -187,30 +240,83 @@ func (c *logGroupsClient) FilterLogEvents(ctx context.Context, in *FilterLogEven
 // All implementations must embed UnimplementedLogGroupsServer
 // for forward compatibility.
 //
-// Manages, writes and reads log groups. Needs feature level 2.
+// Manages, writes and reads log groups.
+//
+// Calls reach only the log groups of the caller's account. Events are stored like those of an archive: backups include
+// them, and the cluster's status reports gaps. All events of one log group are in one shard group, which limits its
+// write rate. While a group's key is disabled, reads and writes are refused, and deliveries wait.
+//
+// If a log target or a delivery log names a missing group, its first write can create an automatic group. No group is
+// created if a policy denies `logs:CreateLogGroup` to the target's role or to the service, or if the account has
+// reached its limit of groups. The target's events are then retried, and finally become dead letters. If the ARN has
+// another region or account, or an invalid name, they become dead letters with NO_RESOURCE. In all these cases, a
+// delivery log drops its records and counts them.
+//
+// Events with a customer-managed key do not go to the daemon's log in place of a missing group. This includes events
+// that were forwarded, replayed or resent from a bus or archive with such a key, even from another region. The delivery
+// log of a bus without a key can still go to the daemon's log, but leaves out the fields of those events.
 type LogGroupsServer interface {
-	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their
-	// first write has created it and no call has changed it since, this sets its settings and keeps its events.
+	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their first write
+	// has created it and no call has changed it since, this sets its settings and keeps its events.
+	//
+	// An automatic group keeps its extra protection after this call. Giving the group a key also needs
+	// `kms:GenerateDataKey` on that key.
+	//
+	// If a target or a delivery log already names the new group, the caller needs read access to every bus, queue and
+	// group of schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`,
+	// unless the caller may change the sender's own setting. A delivery log with event content needs the `Allow` in any
+	// case.
 	CreateLogGroup(context.Context, *CreateLogGroupRequest) (*CreateLogGroupResponse, error)
-	// Returns a log group with its count and size. Needs `logs:DescribeLogGroups`.
+	// Returns a log group with its count and size.
 	DescribeLogGroup(context.Context, *DescribeLogGroupRequest) (*DescribeLogGroupResponse, error)
-	// Changes the fields that are present and leaves the others as they are. Each field needs its own action.
+	// Changes the fields that are present and leaves the others as they are. Each field needs its own action. If the
+	// group has or gets a key, the call also needs `kms:GenerateDataKey` on that key.
+	//
+	// A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	UpdateLogGroup(context.Context, *UpdateLogGroupRequest) (*UpdateLogGroupResponse, error)
 	// Deletes a log group with its streams and events.
+	//
+	// A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
 	DeleteLogGroup(context.Context, *DeleteLogGroupRequest) (*DeleteLogGroupResponse, error)
-	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`.
+	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`. On the AWS
+	// endpoint, ListLogGroups needs the same action.
 	ListLogGroups(context.Context, *ListLogGroupsRequest) (*ListLogGroupsResponse, error)
 	// Creates a log stream.
 	CreateLogStream(context.Context, *CreateLogStreamRequest) (*CreateLogStreamResponse, error)
 	// Deletes a log stream. Its events become unreadable, and keep their space until they expire.
 	DeleteLogStream(context.Context, *DeleteLogStreamRequest) (*DeleteLogStreamResponse, error)
-	// Lists the streams of a log group. Needs `logs:DescribeLogStreams`.
+	// Lists the streams of a log group.
+	//
+	// On the AWS endpoint, DescribeLogStreams has no `firstEventTimestamp`.
 	ListLogStreams(context.Context, *ListLogStreamsRequest) (*ListLogStreamsResponse, error)
 	// Adds events to a log stream.
+	//
+	// If a call with thousands of events fails, its first part may have been stored. The caller must not be denied
+	// `kms:GenerateDataKey` on the group's key.
+	//
+	// Naming a group in a target or a delivery log needs the same permissions. If that group is missing and the cluster
+	// requires log groups, the caller also must not be denied `logs:CreateLogGroup`. A target or a delivery log stops
+	// writing at a Deny of `logs:PutLogEvents` on its stream. It also stops at a Deny that has `logs:CreateLogStream` in
+	// its `Action`, even if the stream exists.
 	PutLogEvents(context.Context, *PutLogEventsRequest) (*PutLogEventsResponse, error)
-	// Reads one log stream, in either direction.
+	// Reads one log stream, in either direction. Also needs `kms:Decrypt` on the group's key.
 	GetLogEvents(context.Context, *GetLogEventsRequest) (*GetLogEventsResponse, error)
 	// Searches the streams of a log group.
+	//
+	// Also needs `kms:Decrypt` on the group's key. A policy can name one stream as `log-group:NAME:log-stream:STREAM`,
+	// but `logs:FilterLogEvents` on the group reads all streams.
+	//
+	// The filter is one of these:
+	//
+	//   - `ERROR "not found"` matches messages that contain all terms. Case matters.
+	//   - `ERROR -timeout` matches messages that contain the first term and not the second.
+	//   - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
+	//   - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
+	//     stand for a key or an index.
+	//   - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
+	//     `IS NULL` and `NOT EXISTS`.
+	//
+	// Regular expressions (`%…%`) and space-delimited fields (`[…]`) are refused.
 	FilterLogEvents(context.Context, *FilterLogEventsRequest) (*FilterLogEventsResponse, error)
 	mustEmbedUnimplementedLogGroupsServer()
 }

@@ -32,16 +32,29 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in one stops targets without a role, and the
-// logs of buses, from writing to the account's log groups. They give no access. Changes need feature level 2.
+// Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in a log policy stops targets without a role
+// and the logs of buses from writing to the account's log groups. An `Allow` has no effect.
 type LogPoliciesClient interface {
 	// Creates a policy.
+	//
+	// A policy applies to all log groups of the account, or to the one that it names. A policy for one group also needs
+	// `logs:PutResourcePolicy` on that group, and must be deleted before the group. A policy applies only to services,
+	// even with the principal `*`. A `Deny` for an account, user or role is refused. For the logs of buses,
+	// `aws:SourceArn` is the bus, and a statement can also name `delivery.logs.amazonaws.com`.
 	CreateLogPolicy(ctx context.Context, in *CreateLogPolicyRequest, opts ...grpc.CallOption) (*CreateLogPolicyResponse, error)
 	// Returns a policy.
 	DescribeLogPolicy(ctx context.Context, in *DescribeLogPolicyRequest, opts ...grpc.CallOption) (*DescribeLogPolicyResponse, error)
 	// Changes the fields that are present.
+	//
+	// The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	// succeed.
 	UpdateLogPolicy(ctx context.Context, in *UpdateLogPolicyRequest, opts ...grpc.CallOption) (*UpdateLogPolicyResponse, error)
 	// Deletes a policy.
+	//
+	//   - The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	//     succeed.
+	//   - For the policy of one group, a `Deny` of `logs:PutResourcePolicy` or `logs:DeleteResourcePolicy` on the group
+	//     refuses the call.
 	DeleteLogPolicy(ctx context.Context, in *DeleteLogPolicyRequest, opts ...grpc.CallOption) (*DeleteLogPolicyResponse, error)
 	// Lists the policies in order of name.
 	ListLogPolicies(ctx context.Context, in *ListLogPoliciesRequest, opts ...grpc.CallOption) (*ListLogPoliciesResponse, error)
@@ -109,16 +122,29 @@ func (c *logPoliciesClient) ListLogPolicies(ctx context.Context, in *ListLogPoli
 // All implementations must embed UnimplementedLogPoliciesServer
 // for forward compatibility.
 //
-// Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in one stops targets without a role, and the
-// logs of buses, from writing to the account's log groups. They give no access. Changes need feature level 2.
+// Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in a log policy stops targets without a role
+// and the logs of buses from writing to the account's log groups. An `Allow` has no effect.
 type LogPoliciesServer interface {
 	// Creates a policy.
+	//
+	// A policy applies to all log groups of the account, or to the one that it names. A policy for one group also needs
+	// `logs:PutResourcePolicy` on that group, and must be deleted before the group. A policy applies only to services,
+	// even with the principal `*`. A `Deny` for an account, user or role is refused. For the logs of buses,
+	// `aws:SourceArn` is the bus, and a statement can also name `delivery.logs.amazonaws.com`.
 	CreateLogPolicy(context.Context, *CreateLogPolicyRequest) (*CreateLogPolicyResponse, error)
 	// Returns a policy.
 	DescribeLogPolicy(context.Context, *DescribeLogPolicyRequest) (*DescribeLogPolicyResponse, error)
 	// Changes the fields that are present.
+	//
+	// The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	// succeed.
 	UpdateLogPolicy(context.Context, *UpdateLogPolicyRequest) (*UpdateLogPolicyResponse, error)
 	// Deletes a policy.
+	//
+	//   - The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	//     succeed.
+	//   - For the policy of one group, a `Deny` of `logs:PutResourcePolicy` or `logs:DeleteResourcePolicy` on the group
+	//     refuses the call.
 	DeleteLogPolicy(context.Context, *DeleteLogPolicyRequest) (*DeleteLogPolicyResponse, error)
 	// Lists the policies in order of name.
 	ListLogPolicies(context.Context, *ListLogPoliciesRequest) (*ListLogPoliciesResponse, error)

@@ -302,9 +302,9 @@ type GetMetricDataRequest struct {
 	Rule string `protobuf:"bytes,3,opt,name=rule,proto3" json:"rule,omitempty"`
 	// The statistic.
 	Statistic Statistic `protobuf:"varint,4,opt,name=statistic,proto3,enum=bascule.v1.Statistic" json:"statistic,omitempty"`
-	// Seconds per value: a multiple of 10, at most 86,400. Periods start at multiples of this since 1970. Other periods
-	// than whole minutes reach back an hour at most, and other than whole hours a day. 0 means a minute, or an hour for a
-	// range that starts more than three hours ago.
+	// Seconds per value: a multiple of 10, at most 86,400. Periods start at multiples of this since 1970. Periods of
+	// whole hours reach back 14 days, periods of whole minutes one day, and all others one hour. 0 means a minute, or an
+	// hour for a range that starts more than three hours ago.
 	PeriodSeconds uint32 `protobuf:"varint,5,opt,name=period_seconds,json=periodSeconds,proto3" json:"period_seconds,omitempty"`
 	// A time in the first period. Unset means an hour before the end. The range may have at most 1,440 periods.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`

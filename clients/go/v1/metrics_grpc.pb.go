@@ -29,12 +29,43 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Reads metrics. Every node gives the sum over all nodes.
+// Reads the metrics of an account, its buses, rules and queues. Any node answers with the sum over all nodes.
+// Replays and redrives are counted as attempts and invocations, but not as published or matched events.
+//
+// A node keeps series for at most 500 accounts, 500 buses, 1,000 rules and 500 queues. One account can have 200 of the
+// buses, 500 of the rules and 200 of the queues. Each account also has a reserved part, so the totals can be up to 50%
+// higher. A bus or rule takes a series with its first event, and frees it when it is deleted. After an hour in which a
+// series was lacking, the series that were idle in that hour are freed. A rule without a series still counts for its
+// bus, and a bus for its account. The response then has a note. A new bus or rule with the name of a deleted one starts
+// from zero.
+//
+// Prometheus gets the same series, with the labels `account`, `bus`, `rule` and `queue`. While there is room, it also
+// gets zeros for buses and rules without events, so that `increase` sees the first failure. A scrape lists at most
+// 1,000 queues: from each account in turn, those with the oldest messages. Latencies are in milliseconds here and in
+// seconds in Prometheus, where only `bascule_bus_success_latency_seconds` has buckets. Without the reserved parts, a
+// scrape has at most 69,000 samples of these metrics.
 type MetricsClient interface {
 	// Lists the names of the metrics, which are the same in every account.
 	ListMetrics(ctx context.Context, in *ListMetricsRequest, opts ...grpc.CallOption) (*ListMetricsResponse, error)
-	// Returns metrics of the caller's account, or of a bus, rule or queue, with one value per period. The action applies to
-	// `*`, or to the bus, rule or queue.
+	// Returns metrics of the caller's account, or of a bus, rule or queue, with one value per period. The action applies
+	// to the bus, rule or queue, or to `*` for the whole account.
+	//
+	// A rule counts for the account of its bus, even if another account created the rule. A bus's policy cannot share
+	// metrics. To let the creator read them, give it a role that has this action on the rules, with the condition
+	// `events:creatorAccount`.
+	//
+	//   - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
+	//   - A plain queue target counts like any other target, with one successful attempt.
+	//   - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
+	//   - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
+	//     sampling is slow. A period has no value if a group was not sampled in it.
+	//   - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
+	//     delivery has not reached yet, at most 2,048 per group are counted.
+	//
+	// Each node has 8 MiB of memory for 10-second periods, 16 MiB for minutes and 32 MiB for hours. When that memory is
+	// full, the oldest periods are dropped, first those of accounts beyond their reserved part. With 1,000 busy rules and
+	// no backlog, a node holds at least 15 minutes of 10-second periods, 3 hours of minutes and 14 days of hours. An
+	// account beyond its reserved part can get less.
 	GetMetricData(ctx context.Context, in *GetMetricDataRequest, opts ...grpc.CallOption) (*GetMetricDataResponse, error)
 }
 
@@ -70,12 +101,43 @@ func (c *metricsClient) GetMetricData(ctx context.Context, in *GetMetricDataRequ
 // All implementations must embed UnimplementedMetricsServer
 // for forward compatibility.
 //
-// Reads metrics. Every node gives the sum over all nodes.
+// Reads the metrics of an account, its buses, rules and queues. Any node answers with the sum over all nodes.
+// Replays and redrives are counted as attempts and invocations, but not as published or matched events.
+//
+// A node keeps series for at most 500 accounts, 500 buses, 1,000 rules and 500 queues. One account can have 200 of the
+// buses, 500 of the rules and 200 of the queues. Each account also has a reserved part, so the totals can be up to 50%
+// higher. A bus or rule takes a series with its first event, and frees it when it is deleted. After an hour in which a
+// series was lacking, the series that were idle in that hour are freed. A rule without a series still counts for its
+// bus, and a bus for its account. The response then has a note. A new bus or rule with the name of a deleted one starts
+// from zero.
+//
+// Prometheus gets the same series, with the labels `account`, `bus`, `rule` and `queue`. While there is room, it also
+// gets zeros for buses and rules without events, so that `increase` sees the first failure. A scrape lists at most
+// 1,000 queues: from each account in turn, those with the oldest messages. Latencies are in milliseconds here and in
+// seconds in Prometheus, where only `bascule_bus_success_latency_seconds` has buckets. Without the reserved parts, a
+// scrape has at most 69,000 samples of these metrics.
 type MetricsServer interface {
 	// Lists the names of the metrics, which are the same in every account.
 	ListMetrics(context.Context, *ListMetricsRequest) (*ListMetricsResponse, error)
-	// Returns metrics of the caller's account, or of a bus, rule or queue, with one value per period. The action applies to
-	// `*`, or to the bus, rule or queue.
+	// Returns metrics of the caller's account, or of a bus, rule or queue, with one value per period. The action applies
+	// to the bus, rule or queue, or to `*` for the whole account.
+	//
+	// A rule counts for the account of its bus, even if another account created the rule. A bus's policy cannot share
+	// metrics. To let the creator read them, give it a role that has this action on the rules, with the condition
+	// `events:creatorAccount`.
+	//
+	//   - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
+	//   - A plain queue target counts like any other target, with one successful attempt.
+	//   - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
+	//   - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
+	//     sampling is slow. A period has no value if a group was not sampled in it.
+	//   - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
+	//     delivery has not reached yet, at most 2,048 per group are counted.
+	//
+	// Each node has 8 MiB of memory for 10-second periods, 16 MiB for minutes and 32 MiB for hours. When that memory is
+	// full, the oldest periods are dropped, first those of accounts beyond their reserved part. With 1,000 busy rules and
+	// no backlog, a node holds at least 15 minutes of 10-second periods, 3 hours of minutes and 14 days of hours. An
+	// account beyond its reserved part can get less.
 	GetMetricData(context.Context, *GetMetricDataRequest) (*GetMetricDataResponse, error)
 	mustEmbedUnimplementedMetricsServer()
 }

@@ -161,7 +161,8 @@ type CreatePartnerRequest struct {
 	// The account that acts as the partner, twelve digits. Required.
 	Account string `protobuf:"bytes,3,opt,name=account,proto3" json:"account,omitempty"`
 	// 1 to 5 keys. Each is an Ed25519 public key, as PEM or as `whpk_` and its base64, or the id of an access key of the
-	// account.
+	// account. The account's other access keys, its role sessions, and temporary credentials that come from a registered
+	// access key cannot put.
 	SigningKeys []string `protobuf:"bytes,4,rep,name=signing_keys,json=signingKeys,proto3" json:"signing_keys,omitempty"`
 	// Keeps it from offering sources and from putting events.
 	Suspended bool `protobuf:"varint,5,opt,name=suspended,proto3" json:"suspended,omitempty"`
@@ -442,11 +443,13 @@ type UpdatePartnerRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// At most 512 characters; an empty value removes it.
 	Description *string `protobuf:"bytes,2,opt,name=description,proto3,oneof" json:"description,omitempty"`
-	// Another account. It gets neither the old account's sources nor the consent of their customers.
+	// Another account. It gets neither the old account's sources nor the consent of their customers. All sources of the
+	// old account become DELETED. If the new account offers the same source, that source stays PENDING until the customer
+	// deletes its bus and creates it again.
 	Account *string `protobuf:"bytes,3,opt,name=account,proto3,oneof" json:"account,omitempty"`
 	// Replaces all keys; empty leaves them as they are.
 	SigningKeys []string `protobuf:"bytes,4,rep,name=signing_keys,json=signingKeys,proto3" json:"signing_keys,omitempty"`
-	// Whether it is kept from offering sources and from putting events.
+	// Whether it is kept from offering sources and from putting events. The states of its sources do not change.
 	Suspended *bool `protobuf:"varint,5,opt,name=suspended,proto3,oneof" json:"suspended,omitempty"`
 	// Applies to sources that are created later; 0 means 14 days.
 	OfferLifetimeSeconds *uint32 `protobuf:"varint,6,opt,name=offer_lifetime_seconds,json=offerLifetimeSeconds,proto3,oneof" json:"offer_lifetime_seconds,omitempty"`

@@ -32,7 +32,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages the cluster's partners. Only principals of the management account can call it. Needs feature level 2.
+// Manages the cluster's partners. Only principals of the management account can call it.
 type PartnersClient interface {
 	// Gives a partner's name to an account.
 	CreatePartner(ctx context.Context, in *CreatePartnerRequest, opts ...grpc.CallOption) (*CreatePartnerResponse, error)
@@ -108,7 +108,7 @@ func (c *partnersClient) ListPartners(ctx context.Context, in *ListPartnersReque
 // All implementations must embed UnimplementedPartnersServer
 // for forward compatibility.
 //
-// Manages the cluster's partners. Only principals of the management account can call it. Needs feature level 2.
+// Manages the cluster's partners. Only principals of the management account can call it.
 type PartnersServer interface {
 	// Gives a partner's name to an account.
 	CreatePartner(context.Context, *CreatePartnerRequest) (*CreatePartnerResponse, error)

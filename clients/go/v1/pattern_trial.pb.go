@@ -36,9 +36,9 @@ const (
 	PatternTrialResult_PATTERN_TRIAL_RESULT_GAINED PatternTrialResult = 2
 	// The rule's saved pattern matches, and this one does not.
 	PatternTrialResult_PATTERN_TRIAL_RESULT_LOST PatternTrialResult = 3
-	// Only one field fails.
+	// Only one field fails, in the pattern or in one of its first 32 alternatives.
 	PatternTrialResult_PATTERN_TRIAL_RESULT_NEAR_MISS PatternTrialResult = 4
-	// The pattern could not be tried on the event.
+	// The pattern could not be tried on the event, for example because its content was not kept or its key is disabled.
 	PatternTrialResult_PATTERN_TRIAL_RESULT_NOT_EXAMINED PatternTrialResult = 5
 )
 
@@ -99,7 +99,8 @@ type TryPatternRequest struct {
 	EventBusName string `protobuf:"bytes,2,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// Name or ARN of an archive to read instead, oldest first.
 	ArchiveName string `protobuf:"bytes,3,opt,name=archive_name,json=archiveName,proto3" json:"archive_name,omitempty"`
-	// Name of a rule of the bus. The response then says which events the rule would gain and lose with this pattern.
+	// Name of a rule of the bus. The response then says which events the rule would gain and lose with this pattern. The
+	// rule's state and targets are ignored.
 	Rule string `protobuf:"bytes,4,opt,name=rule,proto3" json:"rule,omitempty"`
 	// Only events that the bus received at this time or later. For an archive, the event's own time counts.
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`

@@ -26,10 +26,24 @@ const (
 // A part of a policy that has no effect, or that admits callers from outside the organization.
 type PolicyWarning struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What is wrong: `ACTION_UNKNOWN`, `SERVICE_UNKNOWN`, `RESOURCE_IMPOSSIBLE`, `RESOURCE_ELSEWHERE`,
-	// `ACTION_NOT_ON_RESOURCE`, `BLANK_AT_END`, `CONDITION_KEY_UNKNOWN`, `NEVER_APPLIES`, `ALWAYS_DENIED`,
-	// `PUBLIC_ACCESS`, `OUTSIDE_ORGANIZATION`; more may be added. `SERVICE_UNKNOWN` and
-	// `RESOURCE_ELSEWHERE` are usual in policies that are shared with AWS or with other clusters.
+	// What is wrong. More codes may be added.
+	//
+	// - `ACTION_UNKNOWN`: there is no such action, as with `events:PutEvent`.
+	// - `RESOURCE_IMPOSSIBLE`: no resource can have this ARN.
+	// - `BLANK_AT_END`: a value starts or ends with a blank.
+	// - `ACTION_NOT_ON_RESOURCE`: the action never applies to this resource, as with `events:PutEvents` on a rule.
+	// - `CONDITION_KEY_UNKNOWN`: no request for the action has this key.
+	// - `PRINCIPAL_DELETED`: the user or role was deleted, and its unique id matches nobody.
+	// - `SERVICE_UNKNOWN`: the action belongs to an AWS service that Bascule lacks.
+	// - `RESOURCE_ELSEWHERE`: the resource is in another region, and is not a bus in a linked region.
+	// - `NEVER_APPLIES`: no request matches the statement.
+	// - `ALWAYS_DENIED`: a `Deny` in the same policy always overrides the statement.
+	// - `PUBLIC_ACCESS`: the policy admits callers that it does not name.
+	// - `OUTSIDE_ORGANIZATION`: the policy admits named callers from outside the organization.
+	// - `NOT_ANALYZED`: the analysis did not finish within 3 seconds.
+	//
+	// `SERVICE_UNKNOWN` and `RESOURCE_ELSEWHERE` are usual in policies for targets in AWS, or in policies that are shared
+	// with other clusters. They do not make `bascule policy lint --strict` fail.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// The location in the policy, for example `Statement[0].Action[1]`.
 	Place string `protobuf:"bytes,2,opt,name=place,proto3" json:"place,omitempty"`

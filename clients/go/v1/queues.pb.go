@@ -176,10 +176,12 @@ type Queue struct {
 	Arn string `protobuf:"bytes,2,opt,name=arn,proto3" json:"arn,omitempty"`
 	// How long a received message is hidden by default, in seconds, 0 to 43,200.
 	VisibilityTimeoutSeconds uint32 `protobuf:"varint,3,opt,name=visibility_timeout_seconds,json=visibilityTimeoutSeconds,proto3" json:"visibility_timeout_seconds,omitempty"`
-	// How long a message is kept, in seconds, 60 to 1,209,600.
+	// How long a message is kept, in seconds, 60 to 1,209,600. A message can expire a little later than this, but never
+	// earlier.
 	MessageRetentionSeconds uint32 `protobuf:"varint,4,opt,name=message_retention_seconds,json=messageRetentionSeconds,proto3" json:"message_retention_seconds,omitempty"`
 	// Maximum number of messages, including in-flight ones; 0 means unlimited. Deliveries to a full queue are retried
-	// like any failure and eventually become dead letters.
+	// like any failure and eventually become dead letters. The limit is exact if one node leads all shard groups.
+	// Otherwise each node gets a part of the remaining space, and learns within a second what the other nodes have added.
 	MaxMessages uint64 `protobuf:"varint,20,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
 	// Maximum total size of the stored messages in bytes; 0 means unlimited.
 	MaxBytes uint64 `protobuf:"varint,21,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
@@ -203,9 +205,13 @@ type Queue struct {
 	KmsDataKeyReusePeriodSeconds uint32 `protobuf:"varint,27,opt,name=kms_data_key_reuse_period_seconds,json=kmsDataKeyReusePeriodSeconds,proto3" json:"kms_data_key_reuse_period_seconds,omitempty"`
 	// Kept for SQS clients, without effect: messages are always encrypted.
 	SqsManagedSseEnabled *bool `protobuf:"varint,28,opt,name=sqs_managed_sse_enabled,json=sqsManagedSseEnabled,proto3,oneof" json:"sqs_managed_sse_enabled,omitempty"`
-	// When its settings or its policy last changed. Absent if they have not changed since feature level 2.
+	// When its settings or its policy last changed. Absent if they have not changed since the upgrade to 0.3.0.
 	LastModifiedTime *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=last_modified_time,json=lastModifiedTime,proto3" json:"last_modified_time,omitempty"`
-	// Whether it is a FIFO queue.
+	// Whether it is a FIFO queue. All FIFO queues of an account are in one shard group.
+	//
+	// As a target, a FIFO queue is always ordered, and drops a repeated delivery for 15 minutes. The message group is the
+	// target's `message_group_id`, or else the event's ordering key, or else the event's id. A FIFO queue cannot be the
+	// dead-letter queue of a target or a bus.
 	FifoQueue bool `protobuf:"varint,30,opt,name=fifo_queue,json=fifoQueue,proto3" json:"fifo_queue,omitempty"`
 	// For a FIFO queue: whether a message without a deduplication id gets the SHA-256 of its body as one.
 	ContentBasedDeduplication bool `protobuf:"varint,31,opt,name=content_based_deduplication,json=contentBasedDeduplication,proto3" json:"content_based_deduplication,omitempty"`
@@ -394,7 +400,8 @@ func (x *Queue) GetFifoThroughputLimit() string {
 	return ""
 }
 
-// Says which queues may use a queue as their dead-letter queue. Needs feature level 2.
+// Says which queues may use a queue as their dead-letter queue. A new redrive policy that is not allowed is refused. An
+// existing one stops moving messages, which then stay in their own queue.
 type RedriveAllowPolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `allowAll`, `denyAll` or `byQueue`. Required.
@@ -450,8 +457,12 @@ func (x *RedriveAllowPolicy) GetSourceQueueArns() []string {
 }
 
 // Moves messages that consumers cannot process to a dead-letter queue. A message that has reached `max_receive_count`
-// and is visible again is moved on the next receive. It keeps its age, restarts its receive count and gets the
-// attribute `DeadLetterQueueSourceArn`.
+// and is visible again is moved on the next receive. In a standard queue, the message keeps its age. It restarts its
+// receive count, and gets the attribute `DeadLetterQueueSourceArn`.
+//
+// Both queues must be FIFO queues, or both must be standard queues. In a FIFO dead-letter queue, a group keeps its
+// order, and a message's age starts again. Messages stay in their own queue if the dead-letter queue was deleted, or if
+// a policy denies the move.
 type RedrivePolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ARN of another queue of the account. Required.
@@ -1332,8 +1343,9 @@ type DescribeQueueResponse struct {
 	// Age of the oldest message in seconds; 0 if the queue is empty. In a dead-letter queue, a message that was received
 	// and became visible again may be older.
 	OldestMessageAgeSeconds uint64 `protobuf:"varint,4,opt,name=oldest_message_age_seconds,json=oldestMessageAgeSeconds,proto3" json:"oldest_message_age_seconds,omitempty"`
-	// True if the counts are incomplete. That happens while a new leader is still counting a very large queue, and while a
-	// leader runs release 0.2.0 or older, which counts at most 10,000 per shard group. The age is not affected.
+	// True if the counts are incomplete. That happens while a new leader is still counting a very large queue, and while
+	// a leader runs release 0.2.0 or older, which counts at most 10,000 per shard group. The age is not affected. The CLI
+	// marks incomplete counts with `+`.
 	CountsAreLowerBounds bool `protobuf:"varint,5,opt,name=counts_are_lower_bounds,json=countsAreLowerBounds,proto3" json:"counts_are_lower_bounds,omitempty"`
 	// Total number of messages. Set only for a queue with a size limit, once its messages have been counted.
 	MessageCount *uint64 `protobuf:"varint,20,opt,name=message_count,json=messageCount,proto3,oneof" json:"message_count,omitempty"`
@@ -1849,7 +1861,8 @@ type QueueCounts struct {
 	OldestMessageAgeSeconds *uint64 `protobuf:"varint,4,opt,name=oldest_message_age_seconds,json=oldestMessageAgeSeconds,proto3,oneof" json:"oldest_message_age_seconds,omitempty"`
 	// True while a new leader is still counting a very large queue.
 	CountsAreLowerBounds bool `protobuf:"varint,5,opt,name=counts_are_lower_bounds,json=countsAreLowerBounds,proto3" json:"counts_are_lower_bounds,omitempty"`
-	// Why the numbers are absent: the caller lacks the permission, or a shard group did not answer.
+	// Why the numbers are absent: the caller lacks the permission, or a shard group did not answer. The CLI shows absent
+	// numbers as `-`.
 	CountsUnknownReason string `protobuf:"bytes,6,opt,name=counts_unknown_reason,json=countsUnknownReason,proto3" json:"counts_unknown_reason,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -2092,11 +2105,11 @@ type QueueMessage struct {
 	Tracestate string `protobuf:"bytes,10,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
 	// The message group that the sender or the rule's target gave it, if any.
 	MessageGroupId string `protobuf:"bytes,11,opt,name=message_group_id,json=messageGroupId,proto3" json:"message_group_id,omitempty"`
-	// The unique id of the user or session that sent it, or `events.amazonaws.com` for an event. Empty for a message that
-	// was sent below feature level 2.
+	// The unique id of the user or session that sent it, or `events.amazonaws.com` for an event or a schedule's run.
+	// Empty for a message that was sent before the upgrade to 0.3.0.
 	SenderId string `protobuf:"bytes,12,opt,name=sender_id,json=senderId,proto3" json:"sender_id,omitempty"`
 	// In a dead-letter queue: how often it was received before a redrive policy moved it there. `receive_count` does not
-	// include these.
+	// include these. SQS clients get the sum of both counts.
 	EarlierReceiveCount uint32 `protobuf:"varint,13,opt,name=earlier_receive_count,json=earlierReceiveCount,proto3" json:"earlier_receive_count,omitempty"`
 	// The deduplication id of a message in a FIFO queue.
 	MessageDeduplicationId string `protobuf:"bytes,16,opt,name=message_deduplication_id,json=messageDeduplicationId,proto3" json:"message_deduplication_id,omitempty"`
@@ -3465,7 +3478,8 @@ type SendMessageEntry struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Any text. Required.
 	Body string `protobuf:"bytes,1,opt,name=body,proto3" json:"body,omitempty"`
-	// How long the message stays hidden, 0 to 900 seconds. Absent means the queue's delay.
+	// How long the message stays hidden, 0 to 900 seconds. Absent means the queue's delay. A message of a FIFO queue
+	// cannot have its own delay.
 	DelaySeconds *uint32 `protobuf:"varint,2,opt,name=delay_seconds,json=delaySeconds,proto3,oneof" json:"delay_seconds,omitempty"`
 	// At most 10 attributes. Names are 1 to 256 bytes of letters, digits and `_-.`, and do not start with `AWS.` or
 	// `Amazon.`.
@@ -3476,11 +3490,12 @@ type SendMessageEntry struct {
 	Traceparent string `protobuf:"bytes,5,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
 	// The W3C trace state that belongs to `traceparent`. Up to 32 members and 512 characters are kept.
 	Tracestate string `protobuf:"bytes,6,opt,name=tracestate,proto3" json:"tracestate,omitempty"`
-	// Returned to consumers: up to 128 printable ASCII characters without blanks. Only a FIFO queue orders its
-	// messages by it. Needs feature level 2.
+	// Returned to consumers: up to 128 printable ASCII characters without blanks. A FIFO queue requires a group, and
+	// orders its messages by group. In a standard queue, the group does not affect the order.
 	MessageGroupId string `protobuf:"bytes,7,opt,name=message_group_id,json=messageGroupId,proto3" json:"message_group_id,omitempty"`
 	// For a FIFO queue: a message with the same id as one of the last 300 seconds succeeds without being stored. It has
-	// the form of a message group, and is required unless the queue deduplicates by content.
+	// the form of a message group, and is required unless the queue deduplicates by content. A repeat is dropped even if
+	// its body differs, or if the first message was deleted.
 	MessageDeduplicationId string `protobuf:"bytes,8,opt,name=message_deduplication_id,json=messageDeduplicationId,proto3" json:"message_deduplication_id,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -4570,6 +4585,19 @@ type MessageMoveTask struct {
 	// How many messages were visible at the start.
 	TotalCount uint64 `protobuf:"varint,7,opt,name=total_count,json=totalCount,proto3" json:"total_count,omitempty"`
 	// For a failed task: a code, a colon and an explanation. For a running task: what it waits for, if anything.
+	//
+	// The codes are:
+	//
+	//   - `CouldNotDetermineMessageSource`: some messages came from a rule, from a sender, or from a queue that no longer
+	//     uses this dead-letter queue. The other messages were moved. Redrive the dead letters of targets, and then start a
+	//     task with a destination.
+	//   - `AWS.SimpleQueueService.NonExistentQueue`: the destination was deleted.
+	//   - `AccessDenied`: a policy forbids the caller who started the task to send to a destination. The other messages
+	//     were moved.
+	//   - `MessageUnreadable`: some messages cannot be decrypted, for example because their key was destroyed. The other
+	//     messages were moved.
+	//   - `TimedOut`: the task did not finish within 36 hours.
+	//   - `AccountClosed`: the account was closed.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// When it was started.
 	StartTime     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`

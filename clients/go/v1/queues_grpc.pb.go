@@ -50,16 +50,33 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages and consumes queues. A queue is a target `arn:P:sqs:R:A:NAME`. Delivery is at least once: a message that is not
-// deleted before its visibility timeout ends is received again.
+// Manages and consumes queues. A queue is a target `arn:P:sqs:R:A:NAME`. Delivery is at least once: a message that is
+// not deleted before its visibility timeout ends is received again.
+//
+// Only principals of the queue's own account can add or remove single policy statements, or use move tasks.
 type QueuesClient interface {
 	// Creates a queue. Fails with RESOURCE_ALREADY_EXISTS when the name is taken.
+	//
+	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue. The caller then must not be denied
+	// reading the queue's messages.
+	//
+	// If a target, dead-letter setting or delivery log already names the new queue, the caller needs read access to every
+	// bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that access
+	// needs an `Allow`, unless the caller may change the sender's own setting.
 	CreateQueue(ctx context.Context, in *CreateQueueRequest, opts ...grpc.CallOption) (*CreateQueueResponse, error)
-	// Updates the queue settings that are present. Fails with FEATURE_NOT_READY until all nodes run a build that supports
-	// it.
+	// Updates the queue settings that are present.
+	//
+	//   - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
+	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
+	//   - A `Deny` of `sqs:ReceiveMessage`, or of `kms:Decrypt` on the queue's key, refuses a new dead-letter queue or a
+	//     lower receive count.
 	UpdateQueue(ctx context.Context, in *UpdateQueueRequest, opts ...grpc.CallOption) (*UpdateQueueResponse, error)
 	// Deletes a queue and its messages, which are counted as cancelled. The response warns about anything that still
 	// sends to it.
+	//
+	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
+	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 	// Deletes all messages in a queue at the time of the call, including in-flight ones.
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
@@ -68,11 +85,24 @@ type QueuesClient interface {
 	// Lists the account's queues in order of name.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// Replaces a queue's resource policy, which applies in addition to callers' own policies.
+	//
+	//   - A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
+	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
+	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
+	//     strangers. If that policy denies you by name, remove that statement first.
 	PutQueuePolicy(ctx context.Context, in *PutQueuePolicyRequest, opts ...grpc.CallOption) (*PutQueuePolicyResponse, error)
 	// Deletes a queue's resource policy. Succeeds if there is none.
 	DeleteQueuePolicy(ctx context.Context, in *DeleteQueuePolicyRequest, opts ...grpc.CallOption) (*DeleteQueuePolicyResponse, error)
 	// Receives messages and hides them from others until their visibility timeout ends. When a response is lost, its
 	// messages come back after that time.
+	//
+	// Also needs `kms:Decrypt` if a customer-managed key protects the queue.
+	//
+	// In a FIFO queue, a receive takes a group's messages up to the first hidden one, and then goes on to other groups. A
+	// receipt handle of a FIFO queue expires when the visibility timeout ends.
+	//
+	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	ReceiveMessage(ctx context.Context, in *ReceiveMessageRequest, opts ...grpc.CallOption) (*ReceiveMessageResponse, error)
 	// Deletes received messages permanently. Each handle succeeds or fails separately.
 	DeleteMessage(ctx context.Context, in *DeleteMessageRequest, opts ...grpc.CallOption) (*DeleteMessageResponse, error)
@@ -80,28 +110,64 @@ type QueuesClient interface {
 	ChangeMessageVisibility(ctx context.Context, in *ChangeMessageVisibilityRequest, opts ...grpc.CallOption) (*ChangeMessageVisibilityResponse, error)
 	// Streams a queue's messages as they become visible, using one credit each. The client sends acks, nacks and
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
-	// their visibility timeout. At most 64 streams per connection (LIMIT_EXCEEDED) and 1,024 per node (OVERLOADED).
+	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
+	//
+	// The node takes up to 100 messages at a time for a subscription. Grant at least 100 credits for speed, or few
+	// credits if several slow consumers share the queue. In a FIFO queue, a subscription gets one message of a group at a
+	// time.
+	//
+	// Also needs `kms:Decrypt` if a customer-managed key protects the queue. An ack needs `sqs:DeleteMessage`. A nack or
+	// an extension needs `sqs:ChangeMessageVisibility`.
+	//
+	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	Subscribe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
 	// Sends 1 to 10 messages. Invalid entries fail individually; the others are stored together or not at all. Fails with
-	// LIMIT_EXCEEDED if the queue is full. Needs feature level 1.
+	// LIMIT_EXCEEDED if the queue is full.
+	//
+	// A send to a standard queue is not idempotent. If you repeat it after a timeout, the queue may hold the message
+	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in the queue's shard group.
+	// Each shard group has an equal part of the cluster's limit.
 	SendMessage(ctx context.Context, in *SendMessageRequest, opts ...grpc.CallOption) (*SendMessageResponse, error)
 	// Returns the ARN of a queue if it exists, without counting its messages.
 	GetQueueArn(ctx context.Context, in *GetQueueArnRequest, opts ...grpc.CallOption) (*GetQueueArnResponse, error)
-	// Adds or replaces tags of a queue. Needs feature level 1.
+	// Adds or replaces tags of a queue.
 	TagQueue(ctx context.Context, in *TagQueueRequest, opts ...grpc.CallOption) (*TagQueueResponse, error)
-	// Removes tags from a queue. Needs feature level 1.
+	// Removes tags from a queue.
 	UntagQueue(ctx context.Context, in *UntagQueueRequest, opts ...grpc.CallOption) (*UntagQueueResponse, error)
 	// Returns the tags of a queue.
 	ListQueueTags(ctx context.Context, in *ListQueueTagsRequest, opts ...grpc.CallOption) (*ListQueueTagsResponse, error)
 	// Adds a statement to a queue's policy that lets accounts use the queue. Succeeds if the same statement exists.
+	//
+	// A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
 	AddQueuePermission(ctx context.Context, in *AddQueuePermissionRequest, opts ...grpc.CallOption) (*AddQueuePermissionResponse, error)
 	// Removes one statement from a queue's policy.
 	RemoveQueuePermission(ctx context.Context, in *RemoveQueuePermissionRequest, opts ...grpc.CallOption) (*RemoveQueuePermissionResponse, error)
 	// Lists the queues whose redrive policy names this queue, in order of name.
 	ListDeadLetterSourceQueues(ctx context.Context, in *ListDeadLetterSourceQueuesRequest, opts ...grpc.CallOption) (*ListDeadLetterSourceQueuesResponse, error)
 	// Starts moving the visible messages of a dead-letter queue. Each becomes a new message of its destination, and is in
-	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task. Needs
-	// feature level 2.
+	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task.
+	//
+	// A task moves as many messages as are visible when it starts, oldest first. So it ends even if the messages keep
+	// failing and coming back. Both queues must be FIFO queues, or both must be standard queues. A repeat with the same
+	// `request_id` starts a new task if the first has ended and the queue has messages.
+	//
+	// A moved message keeps its body, attributes, group and sender. It gets a new id, age and receive count, and the
+	// destination's delay. It is encrypted with the destination's key, or else with the cluster's. The destination's
+	// maximum message size does not apply.
+	//
+	// The task waits while the destination is full or a key is unavailable. A message that had to wait goes to the end of
+	// the dead-letter queue, so check afterwards whether any are left.
+	//
+	// Also needs the permissions to receive and delete the queue's messages, and `sqs:SendMessage` on the destination.
+	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
+	// the task. If you revoke other permissions, cancel the task.
+	//
+	//   - A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	//     key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
+	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
+	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
+	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
 	StartMessageMoveTask(ctx context.Context, in *StartMessageMoveTaskRequest, opts ...grpc.CallOption) (*StartMessageMoveTaskResponse, error)
 	// Stops a running move task. Messages that were moved stay where they are.
 	CancelMessageMoveTask(ctx context.Context, in *CancelMessageMoveTaskRequest, opts ...grpc.CallOption) (*CancelMessageMoveTaskResponse, error)
@@ -354,16 +420,33 @@ func (c *queuesClient) ListMessageMoveTasks(ctx context.Context, in *ListMessage
 // All implementations must embed UnimplementedQueuesServer
 // for forward compatibility.
 //
-// Manages and consumes queues. A queue is a target `arn:P:sqs:R:A:NAME`. Delivery is at least once: a message that is not
-// deleted before its visibility timeout ends is received again.
+// Manages and consumes queues. A queue is a target `arn:P:sqs:R:A:NAME`. Delivery is at least once: a message that is
+// not deleted before its visibility timeout ends is received again.
+//
+// Only principals of the queue's own account can add or remove single policy statements, or use move tasks.
 type QueuesServer interface {
 	// Creates a queue. Fails with RESOURCE_ALREADY_EXISTS when the name is taken.
+	//
+	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue. The caller then must not be denied
+	// reading the queue's messages.
+	//
+	// If a target, dead-letter setting or delivery log already names the new queue, the caller needs read access to every
+	// bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that access
+	// needs an `Allow`, unless the caller may change the sender's own setting.
 	CreateQueue(context.Context, *CreateQueueRequest) (*CreateQueueResponse, error)
-	// Updates the queue settings that are present. Fails with FEATURE_NOT_READY until all nodes run a build that supports
-	// it.
+	// Updates the queue settings that are present.
+	//
+	//   - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
+	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
+	//   - A `Deny` of `sqs:ReceiveMessage`, or of `kms:Decrypt` on the queue's key, refuses a new dead-letter queue or a
+	//     lower receive count.
 	UpdateQueue(context.Context, *UpdateQueueRequest) (*UpdateQueueResponse, error)
 	// Deletes a queue and its messages, which are counted as cancelled. The response warns about anything that still
 	// sends to it.
+	//
+	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
+	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	// Deletes all messages in a queue at the time of the call, including in-flight ones.
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
@@ -372,11 +455,24 @@ type QueuesServer interface {
 	// Lists the account's queues in order of name.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// Replaces a queue's resource policy, which applies in addition to callers' own policies.
+	//
+	//   - A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
+	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
+	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
+	//     strangers. If that policy denies you by name, remove that statement first.
 	PutQueuePolicy(context.Context, *PutQueuePolicyRequest) (*PutQueuePolicyResponse, error)
 	// Deletes a queue's resource policy. Succeeds if there is none.
 	DeleteQueuePolicy(context.Context, *DeleteQueuePolicyRequest) (*DeleteQueuePolicyResponse, error)
 	// Receives messages and hides them from others until their visibility timeout ends. When a response is lost, its
 	// messages come back after that time.
+	//
+	// Also needs `kms:Decrypt` if a customer-managed key protects the queue.
+	//
+	// In a FIFO queue, a receive takes a group's messages up to the first hidden one, and then goes on to other groups. A
+	// receipt handle of a FIFO queue expires when the visibility timeout ends.
+	//
+	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	ReceiveMessage(context.Context, *ReceiveMessageRequest) (*ReceiveMessageResponse, error)
 	// Deletes received messages permanently. Each handle succeeds or fails separately.
 	DeleteMessage(context.Context, *DeleteMessageRequest) (*DeleteMessageResponse, error)
@@ -384,28 +480,64 @@ type QueuesServer interface {
 	ChangeMessageVisibility(context.Context, *ChangeMessageVisibilityRequest) (*ChangeMessageVisibilityResponse, error)
 	// Streams a queue's messages as they become visible, using one credit each. The client sends acks, nacks and
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
-	// their visibility timeout. At most 64 streams per connection (LIMIT_EXCEEDED) and 1,024 per node (OVERLOADED).
+	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
+	//
+	// The node takes up to 100 messages at a time for a subscription. Grant at least 100 credits for speed, or few
+	// credits if several slow consumers share the queue. In a FIFO queue, a subscription gets one message of a group at a
+	// time.
+	//
+	// Also needs `kms:Decrypt` if a customer-managed key protects the queue. An ack needs `sqs:DeleteMessage`. A nack or
+	// an extension needs `sqs:ChangeMessageVisibility`.
+	//
+	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
 	// Sends 1 to 10 messages. Invalid entries fail individually; the others are stored together or not at all. Fails with
-	// LIMIT_EXCEEDED if the queue is full. Needs feature level 1.
+	// LIMIT_EXCEEDED if the queue is full.
+	//
+	// A send to a standard queue is not idempotent. If you repeat it after a timeout, the queue may hold the message
+	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in the queue's shard group.
+	// Each shard group has an equal part of the cluster's limit.
 	SendMessage(context.Context, *SendMessageRequest) (*SendMessageResponse, error)
 	// Returns the ARN of a queue if it exists, without counting its messages.
 	GetQueueArn(context.Context, *GetQueueArnRequest) (*GetQueueArnResponse, error)
-	// Adds or replaces tags of a queue. Needs feature level 1.
+	// Adds or replaces tags of a queue.
 	TagQueue(context.Context, *TagQueueRequest) (*TagQueueResponse, error)
-	// Removes tags from a queue. Needs feature level 1.
+	// Removes tags from a queue.
 	UntagQueue(context.Context, *UntagQueueRequest) (*UntagQueueResponse, error)
 	// Returns the tags of a queue.
 	ListQueueTags(context.Context, *ListQueueTagsRequest) (*ListQueueTagsResponse, error)
 	// Adds a statement to a queue's policy that lets accounts use the queue. Succeeds if the same statement exists.
+	//
+	// A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
 	AddQueuePermission(context.Context, *AddQueuePermissionRequest) (*AddQueuePermissionResponse, error)
 	// Removes one statement from a queue's policy.
 	RemoveQueuePermission(context.Context, *RemoveQueuePermissionRequest) (*RemoveQueuePermissionResponse, error)
 	// Lists the queues whose redrive policy names this queue, in order of name.
 	ListDeadLetterSourceQueues(context.Context, *ListDeadLetterSourceQueuesRequest) (*ListDeadLetterSourceQueuesResponse, error)
 	// Starts moving the visible messages of a dead-letter queue. Each becomes a new message of its destination, and is in
-	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task. Needs
-	// feature level 2.
+	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task.
+	//
+	// A task moves as many messages as are visible when it starts, oldest first. So it ends even if the messages keep
+	// failing and coming back. Both queues must be FIFO queues, or both must be standard queues. A repeat with the same
+	// `request_id` starts a new task if the first has ended and the queue has messages.
+	//
+	// A moved message keeps its body, attributes, group and sender. It gets a new id, age and receive count, and the
+	// destination's delay. It is encrypted with the destination's key, or else with the cluster's. The destination's
+	// maximum message size does not apply.
+	//
+	// The task waits while the destination is full or a key is unavailable. A message that had to wait goes to the end of
+	// the dead-letter queue, so check afterwards whether any are left.
+	//
+	// Also needs the permissions to receive and delete the queue's messages, and `sqs:SendMessage` on the destination.
+	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
+	// the task. If you revoke other permissions, cancel the task.
+	//
+	//   - A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
+	//     key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
+	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
+	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
+	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
 	StartMessageMoveTask(context.Context, *StartMessageMoveTaskRequest) (*StartMessageMoveTaskResponse, error)
 	// Stops a running move task. Messages that were moved stay where they are.
 	CancelMessageMoveTask(context.Context, *CancelMessageMoveTaskRequest) (*CancelMessageMoveTaskResponse, error)

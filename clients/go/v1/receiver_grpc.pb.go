@@ -32,10 +32,21 @@ const (
 // Receives the events of targets that name a service destination of the kind `grpc`.
 type ReceiverClient interface {
 	// Handles a batch of events, and returns a result for each. A batch without events is a health check: answer it with
-	// no results.
+	// no results. The call's deadline is the target's timeout. The reply must not be compressed.
 	//
-	// If the call fails, its events are sent again. The exception is INVALID_ARGUMENT for a batch of one event, which
-	// makes that event a dead letter.
+	// An error status applies to every event of the call:
+	//
+	//   - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
+	//     alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
+	//   - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
+	//     briefly pause the whole target. To slow down only some events, use the result RETRY instead.
+	//
+	// A call is slow if it takes more than a second, and four times as long as the previous call. After a slow call, the
+	// node sends each event in its own call for 30 seconds, up to 128 at once. The events of a batch that times out lose
+	// no retry. Setting the target's `max_concurrent_calls` turns both behaviours off.
+	//
+	// The connection's API key and header parameters arrive as metadata under their names. A password or token arrives as
+	// `authorization`. A node moves to the next address when it cannot connect, gets UNAVAILABLE or times out.
 	DeliverEvents(ctx context.Context, in *DeliverEventsRequest, opts ...grpc.CallOption) (*DeliverEventsResponse, error)
 }
 
@@ -64,10 +75,21 @@ func (c *receiverClient) DeliverEvents(ctx context.Context, in *DeliverEventsReq
 // Receives the events of targets that name a service destination of the kind `grpc`.
 type ReceiverServer interface {
 	// Handles a batch of events, and returns a result for each. A batch without events is a health check: answer it with
-	// no results.
+	// no results. The call's deadline is the target's timeout. The reply must not be compressed.
 	//
-	// If the call fails, its events are sent again. The exception is INVALID_ARGUMENT for a batch of one event, which
-	// makes that event a dead letter.
+	// An error status applies to every event of the call:
+	//
+	//   - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
+	//     alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
+	//   - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
+	//     briefly pause the whole target. To slow down only some events, use the result RETRY instead.
+	//
+	// A call is slow if it takes more than a second, and four times as long as the previous call. After a slow call, the
+	// node sends each event in its own call for 30 seconds, up to 128 at once. The events of a batch that times out lose
+	// no retry. Setting the target's `max_concurrent_calls` turns both behaviours off.
+	//
+	// The connection's API key and header parameters arrive as metadata under their names. A password or token arrives as
+	// `authorization`. A node moves to the next address when it cannot connect, gets UNAVAILABLE or times out.
 	DeliverEvents(context.Context, *DeliverEventsRequest) (*DeliverEventsResponse, error)
 	mustEmbedUnimplementedReceiverServer()
 }

@@ -88,11 +88,13 @@ type RegionLinkHealth int32
 const (
 	// Never returned.
 	RegionLinkHealth_REGION_LINK_HEALTH_UNSPECIFIED RegionLinkHealth = 0
-	// Nothing was checked.
+	// At the sender: there was no check within 25 seconds. At the receiver: a node that may have heard from the sender
+	// does not answer, or has just started.
 	RegionLinkHealth_REGION_LINK_HEALTH_UNKNOWN RegionLinkHealth = 1
-	// The last contact is recent, and it succeeded.
+	// At the sender: the last check succeeded. At the receiver: the sender was in contact within 10 seconds. Events can
+	// still wait, for a pause or a policy.
 	RegionLinkHealth_REGION_LINK_HEALTH_UP RegionLinkHealth = 2
-	// There is no contact, or it is refused.
+	// At the sender: the last check failed. At the receiver: no node has heard from the sender for 10 seconds.
 	RegionLinkHealth_REGION_LINK_HEALTH_DOWN RegionLinkHealth = 3
 )
 
@@ -154,13 +156,15 @@ type RegionLinkStatus struct {
 	Lag *durationpb.Duration `protobuf:"bytes,5,opt,name=lag,proto3" json:"lag,omitempty"`
 	// The last successful contact; unset if none is known.
 	LastContactTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=last_contact_time,json=lastContactTime,proto3" json:"last_contact_time,omitempty"`
-	// The last error; empty if none is known.
+	// The last error; empty if none is known. Errors are kept in memory, so a restart forgets them. The sender tells the
+	// receiver the text of its forwarders' last error.
 	LastError string `protobuf:"bytes,7,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
 	// When it happened.
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
 	// How far the other region's clock is ahead of this one, in milliseconds.
 	ClockOffsetMs int64 `protobuf:"varint,9,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
-	// What could not be checked.
+	// What could not be checked. At the sender, also up to 10 forwarders that are paused or not allowed to send, with the
+	// reason.
 	Notes         []string `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -438,6 +442,9 @@ type CreateRegionLinkRequest struct {
 	// At most 512 characters.
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// The other region's listeners, as `host:port`: 1 to 16. The default port is 6474.
+	//
+	// They are tried in turn. The sender leaves a node that is silent for 5 seconds or cannot store events. Private and
+	// loopback addresses are allowed, but link-local, metadata and multicast addresses are not.
 	Endpoints []string `protobuf:"bytes,3,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	// The local accounts that may forward: at most 100, or `*`. The default is the management account.
 	Accounts []string `protobuf:"bytes,4,rep,name=accounts,proto3" json:"accounts,omitempty"`
@@ -445,6 +452,9 @@ type CreateRegionLinkRequest struct {
 	// Empty, or `*`, for all.
 	Buses []string `protobuf:"bytes,5,rep,name=buses,proto3" json:"buses,omitempty"`
 	// The rate of all forwarders together, at most 1,000,000; 0 means no limit.
+	//
+	// If the acceptance has a lower rate, that rate applies. The rate holds for the whole cluster, after a burst of one
+	// second's worth. Each node can always send one event per second.
 	MaxEventsPerSecond uint32 `protobuf:"varint,6,opt,name=max_events_per_second,json=maxEventsPerSecond,proto3" json:"max_events_per_second,omitempty"`
 	// How long events wait for the link: 60 to 1,209,600 (14 days); 0 means 14 days.
 	MaxEventAgeSeconds uint32 `protobuf:"varint,7,opt,name=max_event_age_seconds,json=maxEventAgeSeconds,proto3" json:"max_event_age_seconds,omitempty"`
@@ -731,6 +741,8 @@ type UpdateRegionLinkRequest struct {
 	// The rate of all forwarders together, at most 1,000,000; 0 means no limit.
 	MaxEventsPerSecond *uint32 `protobuf:"varint,6,opt,name=max_events_per_second,json=maxEventsPerSecond,proto3,oneof" json:"max_events_per_second,omitempty"`
 	// How long events wait for the link: 60 to 1,209,600 (14 days); 0 means 14 days.
+	//
+	// A lower value also applies to the events that already wait.
 	MaxEventAgeSeconds *uint32 `protobuf:"varint,7,opt,name=max_event_age_seconds,json=maxEventAgeSeconds,proto3,oneof" json:"max_event_age_seconds,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1640,6 +1652,9 @@ type CreateRegionAcceptanceRequest struct {
 	// ARNs of the local buses that they may send to: 1 to 100. A name means a bus of the management account.
 	Buses []string `protobuf:"bytes,5,rep,name=buses,proto3" json:"buses,omitempty"`
 	// The rate at which events are accepted, at most 1,000,000; 0 means no limit.
+	//
+	// The sender keeps to this rate over its whole cluster. The receiver also enforces the rate, but on each node
+	// separately, with bursts of one second's worth.
 	MaxEventsPerSecond uint32 `protobuf:"varint,6,opt,name=max_events_per_second,json=maxEventsPerSecond,proto3" json:"max_events_per_second,omitempty"`
 	// The pattern that events must match, at most 4,096 characters; empty for all events.
 	EventPattern string `protobuf:"bytes,8,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`

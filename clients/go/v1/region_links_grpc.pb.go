@@ -46,28 +46,88 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages links and acceptances. Each is named after the other region, and has one direction. Only the management
-// account can call this service. Changes need feature level 2.
+// account can call this service, even to read.
+//
+// The receiver checks each transfer in the following order, and checks the permissions again just before it stores the
+// events. The sender shows a refusal as the forwarder's last error. The events wait at the sender, unless the list says
+// otherwise.
+//
+//   - `UNSUPPORTED_PROTOCOL`: the receiver cannot read the request.
+//   - `PAUSED`: the acceptance is paused.
+//   - `NOT_ACCEPTED`: the acceptance does not list the rule's account or the bus, whether or not the bus exists.
+//   - `NO_BUS`: the bus does not exist.
+//   - `THROTTLED`: the acceptance's rate or `limits.bus_events_per_second` is exceeded.
+//   - `INVALID_EVENT`: the event is not a valid envelope from the sender's region, exceeds the limits of a put, or is
+//     rejected by a validator. It becomes a dead letter at the sender.
+//   - `PATTERN`: the event does not match the acceptance's pattern. It becomes a dead letter at the sender, with the code
+//     `NO_PERMISSIONS`.
+//   - `DENIED`: the bus's policy does not allow the event, or the bus is the audit bus. If the policy denies only some
+//     events, these are retried at most 8 minutes apart, and the other events go on.
+//   - `UNAVAILABLE`: the receiver lacks a majority, disk space, the bus's key or a working audit log.
+//
+// To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
+// `"Null": {"bascule:SourceRegion": "false"}`.
 type RegionLinksClient interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
+	//
+	// While a forwarder waits, each shard group tries its oldest event every one to two seconds, without a limit on
+	// attempts. The backlog then follows, oldest first within each shard group. A node that cannot write its audit log
+	// sends nothing. An event that came from another region becomes a dead letter with `THIRD_REGION_HOP_DETECTED`.
+	//
+	// The clocks of the two regions must differ by less than a day. The regions can be upgraded independently.
+	//
+	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
+	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
+	// only the caller's own policies count.
 	CreateRegionLink(ctx context.Context, in *CreateRegionLinkRequest, opts ...grpc.CallOption) (*CreateRegionLinkResponse, error)
 	// Returns a link.
 	DescribeRegionLink(ctx context.Context, in *DescribeRegionLinkRequest, opts ...grpc.CallOption) (*DescribeRegionLinkResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The pairing stays.
+	//
+	// The caller must not be denied read access to any bus that sends to the region.
 	UpdateRegionLink(ctx context.Context, in *UpdateRegionLinkRequest, opts ...grpc.CallOption) (*UpdateRegionLinkResponse, error)
-	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link.
+	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link, for up to 14 days.
 	DeleteRegionLink(ctx context.Context, in *DeleteRegionLinkRequest, opts ...grpc.CallOption) (*DeleteRegionLinkResponse, error)
 	// Lists the links in order of name.
 	ListRegionLinks(ctx context.Context, in *ListRegionLinksRequest, opts ...grpc.CallOption) (*ListRegionLinksResponse, error)
 	// Returns a token that pairs the link once, within 24 hours. It replaces an unused token. An existing pairing goes
 	// on until the new token is used.
+	//
+	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
+	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
+	// only the caller's own policies count.
 	IssueRegionLinkToken(ctx context.Context, in *IssueRegionLinkTokenRequest, opts ...grpc.CallOption) (*IssueRegionLinkTokenResponse, error)
-	// Stops sending. Events wait.
+	// Stops sending. Events wait, and still age. To stop their ageing, pause the forwarder's target instead.
 	PauseRegionLink(ctx context.Context, in *PauseRegionLinkRequest, opts ...grpc.CallOption) (*PauseRegionLinkResponse, error)
 	// Ends a pause.
+	//
+	// The caller must not be denied read access to any bus that sends to the region.
 	ResumeRegionLink(ctx context.Context, in *ResumeRegionLinkRequest, opts ...grpc.CallOption) (*ResumeRegionLinkResponse, error)
 	// Returns a link's health and backlog.
+	//
+	// Every node gives the same answer. The control group's leader checks each link every 2 seconds, also an idle or
+	// paused link.
 	GetRegionLinkStatus(ctx context.Context, in *GetRegionLinkStatusRequest, opts ...grpc.CallOption) (*GetRegionLinkStatusResponse, error)
 	// Creates an acceptance. It accepts nothing until a token has been redeemed for it.
+	//
+	// The policy of each receiving bus must also allow the sender, and must name the sender with its region:
+	//
+	//   - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
+	//     `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
+	//   - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
+	//     path has a colon cannot send.
+	//   - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
+	//   - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
+	//   - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
+	//     region counts as public, whatever the acceptance allows.
+	//
+	// Only a bus's policy can have such a `Principal`. Conditions can also test the rule (`aws:SourceArn`), the sending
+	// node (`aws:SourceIp`), and each event's `events:source` and `events:detail-type`. The sender has no tags.
+	//
+	// In an `Allow`, the principal `*` includes other regions only if the statement tests `bascule:SourceRegion`, or
+	// requires one of the names above with its region spelled out. `aws:SourceArn` does not count. In a `Deny`, `*`
+	// always includes other regions, and `NotPrincipal` exempts a sender whose account or role it lists. A denied sender
+	// learns which principal to allow, and nothing about the policy.
 	CreateRegionAcceptance(ctx context.Context, in *CreateRegionAcceptanceRequest, opts ...grpc.CallOption) (*CreateRegionAcceptanceResponse, error)
 	// Returns an acceptance.
 	DescribeRegionAcceptance(ctx context.Context, in *DescribeRegionAcceptanceRequest, opts ...grpc.CallOption) (*DescribeRegionAcceptanceResponse, error)
@@ -280,28 +340,88 @@ func (c *regionLinksClient) GetRegionAcceptanceStatus(ctx context.Context, in *G
 // for forward compatibility.
 //
 // Manages links and acceptances. Each is named after the other region, and has one direction. Only the management
-// account can call this service. Changes need feature level 2.
+// account can call this service, even to read.
+//
+// The receiver checks each transfer in the following order, and checks the permissions again just before it stores the
+// events. The sender shows a refusal as the forwarder's last error. The events wait at the sender, unless the list says
+// otherwise.
+//
+//   - `UNSUPPORTED_PROTOCOL`: the receiver cannot read the request.
+//   - `PAUSED`: the acceptance is paused.
+//   - `NOT_ACCEPTED`: the acceptance does not list the rule's account or the bus, whether or not the bus exists.
+//   - `NO_BUS`: the bus does not exist.
+//   - `THROTTLED`: the acceptance's rate or `limits.bus_events_per_second` is exceeded.
+//   - `INVALID_EVENT`: the event is not a valid envelope from the sender's region, exceeds the limits of a put, or is
+//     rejected by a validator. It becomes a dead letter at the sender.
+//   - `PATTERN`: the event does not match the acceptance's pattern. It becomes a dead letter at the sender, with the code
+//     `NO_PERMISSIONS`.
+//   - `DENIED`: the bus's policy does not allow the event, or the bus is the audit bus. If the policy denies only some
+//     events, these are retried at most 8 minutes apart, and the other events go on.
+//   - `UNAVAILABLE`: the receiver lacks a majority, disk space, the bus's key or a working audit log.
+//
+// To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
+// `"Null": {"bascule:SourceRegion": "false"}`.
 type RegionLinksServer interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
+	//
+	// While a forwarder waits, each shard group tries its oldest event every one to two seconds, without a limit on
+	// attempts. The backlog then follows, oldest first within each shard group. A node that cannot write its audit log
+	// sends nothing. An event that came from another region becomes a dead letter with `THIRD_REGION_HOP_DETECTED`.
+	//
+	// The clocks of the two regions must differ by less than a day. The regions can be upgraded independently.
+	//
+	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
+	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
+	// only the caller's own policies count.
 	CreateRegionLink(context.Context, *CreateRegionLinkRequest) (*CreateRegionLinkResponse, error)
 	// Returns a link.
 	DescribeRegionLink(context.Context, *DescribeRegionLinkRequest) (*DescribeRegionLinkResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The pairing stays.
+	//
+	// The caller must not be denied read access to any bus that sends to the region.
 	UpdateRegionLink(context.Context, *UpdateRegionLinkRequest) (*UpdateRegionLinkResponse, error)
-	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link.
+	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link, for up to 14 days.
 	DeleteRegionLink(context.Context, *DeleteRegionLinkRequest) (*DeleteRegionLinkResponse, error)
 	// Lists the links in order of name.
 	ListRegionLinks(context.Context, *ListRegionLinksRequest) (*ListRegionLinksResponse, error)
 	// Returns a token that pairs the link once, within 24 hours. It replaces an unused token. An existing pairing goes
 	// on until the new token is used.
+	//
+	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
+	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
+	// only the caller's own policies count.
 	IssueRegionLinkToken(context.Context, *IssueRegionLinkTokenRequest) (*IssueRegionLinkTokenResponse, error)
-	// Stops sending. Events wait.
+	// Stops sending. Events wait, and still age. To stop their ageing, pause the forwarder's target instead.
 	PauseRegionLink(context.Context, *PauseRegionLinkRequest) (*PauseRegionLinkResponse, error)
 	// Ends a pause.
+	//
+	// The caller must not be denied read access to any bus that sends to the region.
 	ResumeRegionLink(context.Context, *ResumeRegionLinkRequest) (*ResumeRegionLinkResponse, error)
 	// Returns a link's health and backlog.
+	//
+	// Every node gives the same answer. The control group's leader checks each link every 2 seconds, also an idle or
+	// paused link.
 	GetRegionLinkStatus(context.Context, *GetRegionLinkStatusRequest) (*GetRegionLinkStatusResponse, error)
 	// Creates an acceptance. It accepts nothing until a token has been redeemed for it.
+	//
+	// The policy of each receiving bus must also allow the sender, and must name the sender with its region:
+	//
+	//   - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
+	//     `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
+	//   - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
+	//     path has a colon cannot send.
+	//   - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
+	//   - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
+	//   - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
+	//     region counts as public, whatever the acceptance allows.
+	//
+	// Only a bus's policy can have such a `Principal`. Conditions can also test the rule (`aws:SourceArn`), the sending
+	// node (`aws:SourceIp`), and each event's `events:source` and `events:detail-type`. The sender has no tags.
+	//
+	// In an `Allow`, the principal `*` includes other regions only if the statement tests `bascule:SourceRegion`, or
+	// requires one of the names above with its region spelled out. `aws:SourceArn` does not count. In a `Deny`, `*`
+	// always includes other regions, and `NotPrincipal` exempts a sender whose account or role it lists. A denied sender
+	// learns which principal to allow, and nothing about the policy.
 	CreateRegionAcceptance(context.Context, *CreateRegionAcceptanceRequest) (*CreateRegionAcceptanceResponse, error)
 	// Returns an acceptance.
 	DescribeRegionAcceptance(context.Context, *DescribeRegionAcceptanceRequest) (*DescribeRegionAcceptanceResponse, error)

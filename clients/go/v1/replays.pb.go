@@ -32,19 +32,22 @@ const (
 	ReplayState_REPLAY_STATE_UNSPECIFIED ReplayState = 0
 	// The events are being counted.
 	ReplayState_REPLAY_STATE_STARTING ReplayState = 1
-	// Events are being replayed.
+	// Events are being replayed. If the replay waits for a key, a permission, a target, disk space or a shard group,
+	// `state_reason` says so.
 	ReplayState_REPLAY_STATE_RUNNING ReplayState = 2
 	// Some shard groups have not confirmed the pause.
 	ReplayState_REPLAY_STATE_PAUSING ReplayState = 3
-	// Nothing is replayed until the replay is resumed.
+	// Nothing is replayed until the replay is resumed. The counts are exact, and pending deliveries continue.
 	ReplayState_REPLAY_STATE_PAUSED ReplayState = 4
 	// Some shard groups have not confirmed the cancellation.
 	ReplayState_REPLAY_STATE_CANCELLING ReplayState = 5
 	// Stopped permanently by a caller.
 	ReplayState_REPLAY_STATE_CANCELLED ReplayState = 6
-	// All events were examined. Deliveries may still be pending.
+	// All events were examined. Deliveries may still be pending. `state_reason` counts the events that were left out:
+	// those that expired meanwhile, that a policy denies, whose key was destroyed, or whose target is gone. It also
+	// reports gaps, and event ids that were not found.
 	ReplayState_REPLAY_STATE_COMPLETED ReplayState = 7
-	// Stopped permanently, because something that the replay needs was deleted.
+	// Stopped permanently. The archive, the bus, or a chosen rule or target was deleted, or the account was closed.
 	ReplayState_REPLAY_STATE_FAILED ReplayState = 8
 )
 
@@ -106,7 +109,7 @@ type ReplayDestination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ARN of the source's bus. Required.
 	Arn string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
-	// ARNs of the rules that get the events, at most 300. Empty for all rules.
+	// ARNs of the rules that get the events, at most 300. Empty for all rules. The patterns of these rules still apply.
 	FilterArns []string `protobuf:"bytes,2,rep,name=filter_arns,json=filterArns,proto3" json:"filter_arns,omitempty"`
 	// Only this target gets the events. Needs exactly one rule.
 	TargetId      string `protobuf:"bytes,3,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
@@ -518,7 +521,8 @@ type StartReplayRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// At most 512 characters.
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// ARN of an archive, or ARN of a bus to replay its dead letters.
+	// ARN of an archive, or ARN of a bus to replay its dead letters. A replayed dead letter is removed from the bus's
+	// dead letters. Quarantined events, and messages in dead-letter queues, are not replayed.
 	EventSourceArn string `protobuf:"bytes,3,opt,name=event_source_arn,json=eventSourceArn,proto3" json:"event_source_arn,omitempty"`
 	// Where the events go.
 	Destination *ReplayDestination `protobuf:"bytes,4,opt,name=destination,proto3" json:"destination,omitempty"`
@@ -526,9 +530,12 @@ type StartReplayRequest struct {
 	EventStartTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=event_start_time,json=eventStartTime,proto3" json:"event_start_time,omitempty"`
 	// Only events before this time, in whole seconds. Unset for no limit.
 	EventEndTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=event_end_time,json=eventEndTime,proto3" json:"event_end_time,omitempty"`
-	// Only these events, at most 100. Empty for all.
+	// Only these events, at most 100. Empty for all. Give a time window too, or the whole archive is read.
 	EventIds []string `protobuf:"bytes,7,rep,name=event_ids,json=eventIds,proto3" json:"event_ids,omitempty"`
-	// Maximum events per second in the whole cluster, up to 1,000,000; 0 means 1,000.
+	// Maximum events per second in the whole cluster, up to 1,000,000; 0 means 1,000. After a wait, a replay can send one
+	// second's worth at once. A replay hands its targets only as many events as they take in about a second, and slows
+	// down while writes are queuing up. It does not wait for a target that is down, lacks permission or cannot use its
+	// key.
 	RateLimitPerSecond uint32 `protobuf:"varint,8,opt,name=rate_limit_per_second,json=rateLimitPerSecond,proto3" json:"rate_limit_per_second,omitempty"`
 	// Counts the events and deliveries without sending anything.
 	DryRun bool `protobuf:"varint,9,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`

@@ -35,20 +35,61 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages replays. A change that the replay's state does not allow fails with ILLEGAL_STATUS.
+//
+// An account can have 10 unfinished replays, and 1,000 in all. A finished replay keeps its name for 90 days, unless you
+// delete it. A finished dry run is kept for a day.
 type ReplaysClient interface {
-	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name.
+	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name. If you repeat a dry
+	// run with the same `request_id` after it has ended, the events are counted again.
+	//
+	// A replay covers the events that are stored when it leaves STARTING. These include all events that were acknowledged
+	// before the call. Each shard group replays its events in the order in which it stored them. It stores the replay's
+	// position in the same write as the events, so a crash neither skips nor repeats an event.
+	//
+	//   - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
+	//     not archived again on any bus, and TailEvents on the replay's bus does not show them.
+	//   - An event that came from another bus still cannot go on to another bus of the region. An event from another region
+	//     cannot cross to a region again.
+	//   - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
+	//     pattern matches.
+	//   - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
+	//     the bus has a new key.
+	//
+	// The source must be in the caller's account. The call needs these permissions:
+	//
+	//   - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
+	//     customer-managed key.
+	//   - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
+	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
+	//     who may put only some sources or detail types cannot replay an archive.
+	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
+	//   - The caller must not be denied any target that the replay can reach. Limit the replay to the rules that you may
+	//     use.
+	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
+	//
+	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
+	// `replay`. The events still reach the bus's targets, and a dry run counts them.
+	//
+	// The permissions of targets are checked at each delivery. A later Deny of `events:PutEvents` stops the replay.
 	StartReplay(ctx context.Context, in *StartReplayRequest, opts ...grpc.CallOption) (*StartReplayResponse, error)
 	// Returns a replay and its progress.
 	DescribeReplay(ctx context.Context, in *DescribeReplayRequest, opts ...grpc.CallOption) (*DescribeReplayResponse, error)
 	// Lists the account's replays in order of name.
 	ListReplays(ctx context.Context, in *ListReplaysRequest, opts ...grpc.CallOption) (*ListReplaysResponse, error)
 	// Pauses a replay.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	PauseReplay(ctx context.Context, in *PauseReplayRequest, opts ...grpc.CallOption) (*PauseReplayResponse, error)
-	// Continues a paused replay, or changes the rate limit of a running one.
+	// Continues a paused replay, or changes the rate limit of a running one. Also needs the permissions that StartReplay
+	// needs on the bus, the archive and the targets.
 	ResumeReplay(ctx context.Context, in *ResumeReplayRequest, opts ...grpc.CallOption) (*ResumeReplayResponse, error)
 	// Stops a replay permanently. Events that were already replayed are still delivered.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	CancelReplay(ctx context.Context, in *CancelReplayRequest, opts ...grpc.CallOption) (*CancelReplayResponse, error)
 	// Deletes a replay that has finished or was cancelled, which frees its name.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	DeleteReplay(ctx context.Context, in *DeleteReplayRequest, opts ...grpc.CallOption) (*DeleteReplayResponse, error)
 }
 
@@ -135,20 +176,61 @@ func (c *replaysClient) DeleteReplay(ctx context.Context, in *DeleteReplayReques
 // for forward compatibility.
 //
 // Manages replays. A change that the replay's state does not allow fails with ILLEGAL_STATUS.
+//
+// An account can have 10 unfinished replays, and 1,000 in all. A finished replay keeps its name for 90 days, unless you
+// delete it. A finished dry run is kept for a day.
 type ReplaysServer interface {
-	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name.
+	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name. If you repeat a dry
+	// run with the same `request_id` after it has ended, the events are counted again.
+	//
+	// A replay covers the events that are stored when it leaves STARTING. These include all events that were acknowledged
+	// before the call. Each shard group replays its events in the order in which it stored them. It stores the replay's
+	// position in the same write as the events, so a crash neither skips nor repeats an event.
+	//
+	//   - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
+	//     not archived again on any bus, and TailEvents on the replay's bus does not show them.
+	//   - An event that came from another bus still cannot go on to another bus of the region. An event from another region
+	//     cannot cross to a region again.
+	//   - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
+	//     pattern matches.
+	//   - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
+	//     the bus has a new key.
+	//
+	// The source must be in the caller's account. The call needs these permissions:
+	//
+	//   - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
+	//     customer-managed key.
+	//   - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
+	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
+	//     who may put only some sources or detail types cannot replay an archive.
+	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
+	//   - The caller must not be denied any target that the replay can reach. Limit the replay to the rules that you may
+	//     use.
+	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
+	//
+	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
+	// `replay`. The events still reach the bus's targets, and a dry run counts them.
+	//
+	// The permissions of targets are checked at each delivery. A later Deny of `events:PutEvents` stops the replay.
 	StartReplay(context.Context, *StartReplayRequest) (*StartReplayResponse, error)
 	// Returns a replay and its progress.
 	DescribeReplay(context.Context, *DescribeReplayRequest) (*DescribeReplayResponse, error)
 	// Lists the account's replays in order of name.
 	ListReplays(context.Context, *ListReplaysRequest) (*ListReplaysResponse, error)
 	// Pauses a replay.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	PauseReplay(context.Context, *PauseReplayRequest) (*PauseReplayResponse, error)
-	// Continues a paused replay, or changes the rate limit of a running one.
+	// Continues a paused replay, or changes the rate limit of a running one. Also needs the permissions that StartReplay
+	// needs on the bus, the archive and the targets.
 	ResumeReplay(context.Context, *ResumeReplayRequest) (*ResumeReplayResponse, error)
 	// Stops a replay permanently. Events that were already replayed are still delivered.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	CancelReplay(context.Context, *CancelReplayRequest) (*CancelReplayResponse, error)
 	// Deletes a replay that has finished or was cancelled, which frees its name.
+	//
+	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	DeleteReplay(context.Context, *DeleteReplayRequest) (*DeleteReplayResponse, error)
 	mustEmbedUnimplementedReplaysServer()
 }

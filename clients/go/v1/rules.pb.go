@@ -100,7 +100,7 @@ type Rule struct {
 	Description string `protobuf:"bytes,7,opt,name=description,proto3" json:"description,omitempty"`
 	// The role used for targets that have no role of their own; may be empty.
 	RoleArn string `protobuf:"bytes,8,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`
-	// The service that owns the rule; empty for user-created rules.
+	// Always empty, because Bascule has no rules that a service owns. EventBridge names the owning service here.
 	ManagedBy string `protobuf:"bytes,9,opt,name=managed_by,json=managedBy,proto3" json:"managed_by,omitempty"`
 	// Account that created it, 12 digits.
 	CreatedBy     string `protobuf:"bytes,10,opt,name=created_by,json=createdBy,proto3" json:"created_by,omitempty"`
@@ -216,8 +216,21 @@ type PutRuleRequest struct {
 	// Name or ARN of the bus, at most 1,600 characters. Empty means `default`.
 	EventBusName string `protobuf:"bytes,2,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// The pattern as JSON text, at most 4,096 characters.
+	//
+	// A string that is an IP address matches the same address in any notation. An IPv4 block never matches an IPv6
+	// address, and an IPv6 block never matches an IPv4 address. A number that is too precise for a 64-bit float, such as
+	// 9007199254740993, equals only the same text. A star is an ordinary character outside `wildcard`. The list of an
+	// `anything-but` holds only strings or only numbers. If the pattern names a field twice, only the last condition
+	// counts, even inside an `$or`. If an event repeats a key, any of its values can match.
 	EventPattern string `protobuf:"bytes,3,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
 	// `rate(…)` or `cron(…)`, at most 256 characters; only on the default bus.
+	//
+	// A rate counts from when the rule was created or enabled, or its schedule was changed. The first run comes about two
+	// seconds later, and is skipped if it is more than a minute late.
+	//
+	// The event's `time` is the due time, and its `resources` holds the rule's ARN. The event goes to this rule's targets
+	// and to matching archives. A run is skipped if the bus's policy denies it. A rule that also has a pattern gets the
+	// matching events too.
 	ScheduleExpression string `protobuf:"bytes,4,opt,name=schedule_expression,json=scheduleExpression,proto3" json:"schedule_expression,omitempty"`
 	// Unspecified means ENABLED.
 	State RuleState `protobuf:"varint,5,opt,name=state,proto3,enum=bascule.v1.RuleState" json:"state,omitempty"`
@@ -913,7 +926,7 @@ type DeleteRuleRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Name or ARN of the bus. Empty means `default`.
 	EventBusName string `protobuf:"bytes,2,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
-	// Needed to delete a rule that a service owns; changes nothing for others.
+	// Has no effect. EventBridge needs it for a rule that a service owns, and Bascule has no such rules.
 	Force bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -1039,7 +1052,8 @@ type TestEventPatternRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The pattern as JSON text, at most 4,096 characters. Required.
 	EventPattern string `protobuf:"bytes,1,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
-	// The event as JSON text, whole: `id`, `account`, `source`, `time`, `region` and `detail-type` are mandatory. Required.
+	// The event as JSON text, whole: `id`, `account`, `source`, `time`, `region` and `detail-type` are mandatory.
+	// Required.
 	Event         string `protobuf:"bytes,2,opt,name=event,proto3" json:"event,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

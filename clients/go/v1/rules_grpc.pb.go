@@ -38,14 +38,54 @@ const (
 // Manages rules and tests patterns.
 type RulesClient interface {
 	// Creates or replaces a rule. Omitted fields are cleared, but targets are kept. A rule needs a pattern, a schedule or
-	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, LIMIT_EXCEEDED beyond the bus's rule quota (300), or
-	// MANAGED_RULE if a service owns the rule.
+	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, or LIMIT_EXCEEDED beyond the bus's rule quota (300 by
+	// default).
+	//
+	// A pattern is too complex if it exceeds one of these limits:
+	//
+	//   - 2,048 characters, or up to 4,096 if the account has a higher quota.
+	//   - 100 levels of nesting.
+	//   - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
+	//     patterns.
+	//   - 256 comparisons per field.
+	//   - 4 stars in one wildcard that are followed by the same character.
+	//
+	// A schedule is `rate(VALUE UNIT)` or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR)`, in UTC. In a rate,
+	// VALUE is a positive whole number. UNIT is `minute`, `hour` or `day` if VALUE is 1, and the plural otherwise.
+	//
+	// The cron fields take minutes 0 to 59, hours 0 to 23, days 1 to 31, months 1 to 12 or `JAN` to `DEC`, weekdays 1 to
+	// 7 or `SUN` to `SAT`, and years 1970 to 2199. Exactly one of the two day fields must be `?`. These forms exist:
+	//
+	//   - `*` means every value, and `1,15` is a list.
+	//   - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
+	//   - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
+	//   - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
+	//   - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
+	//     the last weekday.
+	//   - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
+	//
+	// A form with `L`, `W` or `#` cannot be part of a list. A month that lacks the named day is skipped. A comma after a
+	// field is ignored. The AWS endpoint refuses tabs, doubled spaces and spaces next to the parentheses, as EventBridge
+	// does.
+	//
+	// Some changes need more permissions:
+	//
+	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
+	//     needs for each target. A `Deny` of `iam:PassRole` on the old role refuses removing or replacing that role.
+	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
+	//   - A caller who is denied `events:PutEvents` for the event of a scheduled rule can store that rule only as disabled.
+	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
+	//     invoke it.
 	PutRule(ctx context.Context, in *PutRuleRequest, opts ...grpc.CallOption) (*PutRuleResponse, error)
 	// Returns a rule.
 	DescribeRule(ctx context.Context, in *DescribeRuleRequest, opts ...grpc.CallOption) (*DescribeRuleResponse, error)
 	// Lists the rules of a bus in order of name.
 	ListRules(ctx context.Context, in *ListRulesRequest, opts ...grpc.CallOption) (*ListRulesResponse, error)
 	// Lets a rule match again. Succeeds when it is enabled already.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of `events:PutEvents` for the event of a scheduled rule refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for one of the rule's targets refuses the call.
 	EnableRule(ctx context.Context, in *EnableRuleRequest, opts ...grpc.CallOption) (*EnableRuleResponse, error)
 	// Stops a rule from matching; events that it matched before are still delivered.
 	DisableRule(ctx context.Context, in *DisableRuleRequest, opts ...grpc.CallOption) (*DisableRuleResponse, error)
@@ -53,8 +93,16 @@ type RulesClient interface {
 	DeleteRule(ctx context.Context, in *DeleteRuleRequest, opts ...grpc.CallOption) (*DeleteRuleResponse, error)
 	// Tests a pattern against an event, without side effects.
 	TestEventPattern(ctx context.Context, in *TestEventPatternRequest, opts ...grpc.CallOption) (*TestEventPatternResponse, error)
-	// Tries a pattern on a bus's recent events or on an archive, without side effects. Needs `events:TestEventPattern`,
-	// and the rights to read those events and the rule.
+	// Tries a pattern on a bus's recent events or on an archive, without side effects. Besides `events:TestEventPattern`,
+	// the caller needs:
+	//
+	// - For a bus, `bascule:ReadEventHistory` and `bascule:GetEvent` on the bus.
+	// - For an archive, `bascule:ReadArchive`.
+	// - With `rule`, `events:DescribeRule`.
+	// - For events under a customer-managed key, `kms:Decrypt`.
+	//
+	// The history of a bus lacks older events, and keeps the content of unmatched events only up to a rate. An archive
+	// lacks the events that its own pattern rejected.
 	TryPattern(ctx context.Context, in *TryPatternRequest, opts ...grpc.CallOption) (*TryPatternResponse, error)
 }
 
@@ -153,14 +201,54 @@ func (c *rulesClient) TryPattern(ctx context.Context, in *TryPatternRequest, opt
 // Manages rules and tests patterns.
 type RulesServer interface {
 	// Creates or replaces a rule. Omitted fields are cleared, but targets are kept. A rule needs a pattern, a schedule or
-	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, LIMIT_EXCEEDED beyond the bus's rule quota (300), or
-	// MANAGED_RULE if a service owns the rule.
+	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, or LIMIT_EXCEEDED beyond the bus's rule quota (300 by
+	// default).
+	//
+	// A pattern is too complex if it exceeds one of these limits:
+	//
+	//   - 2,048 characters, or up to 4,096 if the account has a higher quota.
+	//   - 100 levels of nesting.
+	//   - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
+	//     patterns.
+	//   - 256 comparisons per field.
+	//   - 4 stars in one wildcard that are followed by the same character.
+	//
+	// A schedule is `rate(VALUE UNIT)` or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR)`, in UTC. In a rate,
+	// VALUE is a positive whole number. UNIT is `minute`, `hour` or `day` if VALUE is 1, and the plural otherwise.
+	//
+	// The cron fields take minutes 0 to 59, hours 0 to 23, days 1 to 31, months 1 to 12 or `JAN` to `DEC`, weekdays 1 to
+	// 7 or `SUN` to `SAT`, and years 1970 to 2199. Exactly one of the two day fields must be `?`. These forms exist:
+	//
+	//   - `*` means every value, and `1,15` is a list.
+	//   - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
+	//   - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
+	//   - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
+	//   - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
+	//     the last weekday.
+	//   - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
+	//
+	// A form with `L`, `W` or `#` cannot be part of a list. A month that lacks the named day is skipped. A comma after a
+	// field is ignored. The AWS endpoint refuses tabs, doubled spaces and spaces next to the parentheses, as EventBridge
+	// does.
+	//
+	// Some changes need more permissions:
+	//
+	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
+	//     needs for each target. A `Deny` of `iam:PassRole` on the old role refuses removing or replacing that role.
+	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
+	//   - A caller who is denied `events:PutEvents` for the event of a scheduled rule can store that rule only as disabled.
+	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
+	//     invoke it.
 	PutRule(context.Context, *PutRuleRequest) (*PutRuleResponse, error)
 	// Returns a rule.
 	DescribeRule(context.Context, *DescribeRuleRequest) (*DescribeRuleResponse, error)
 	// Lists the rules of a bus in order of name.
 	ListRules(context.Context, *ListRulesRequest) (*ListRulesResponse, error)
 	// Lets a rule match again. Succeeds when it is enabled already.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of `events:PutEvents` for the event of a scheduled rule refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for one of the rule's targets refuses the call.
 	EnableRule(context.Context, *EnableRuleRequest) (*EnableRuleResponse, error)
 	// Stops a rule from matching; events that it matched before are still delivered.
 	DisableRule(context.Context, *DisableRuleRequest) (*DisableRuleResponse, error)
@@ -168,8 +256,16 @@ type RulesServer interface {
 	DeleteRule(context.Context, *DeleteRuleRequest) (*DeleteRuleResponse, error)
 	// Tests a pattern against an event, without side effects.
 	TestEventPattern(context.Context, *TestEventPatternRequest) (*TestEventPatternResponse, error)
-	// Tries a pattern on a bus's recent events or on an archive, without side effects. Needs `events:TestEventPattern`,
-	// and the rights to read those events and the rule.
+	// Tries a pattern on a bus's recent events or on an archive, without side effects. Besides `events:TestEventPattern`,
+	// the caller needs:
+	//
+	// - For a bus, `bascule:ReadEventHistory` and `bascule:GetEvent` on the bus.
+	// - For an archive, `bascule:ReadArchive`.
+	// - With `rule`, `events:DescribeRule`.
+	// - For events under a customer-managed key, `kms:Decrypt`.
+	//
+	// The history of a bus lacks older events, and keeps the content of unmatched events only up to a rate. An archive
+	// lacks the events that its own pattern rejected.
 	TryPattern(context.Context, *TryPatternRequest) (*TryPatternResponse, error)
 	mustEmbedUnimplementedRulesServer()
 }

@@ -30,9 +30,9 @@ type ScheduleState int32
 const (
 	// The default, which is `ENABLED`. As a filter, both states.
 	ScheduleState_SCHEDULE_STATE_UNSPECIFIED ScheduleState = 0
-	// It does.
+	// The schedule runs.
 	ScheduleState_SCHEDULE_STATE_ENABLED ScheduleState = 1
-	// It does not.
+	// The schedule does not run. A recurring schedule does not make up for these times later.
 	ScheduleState_SCHEDULE_STATE_DISABLED ScheduleState = 2
 )
 
@@ -291,12 +291,13 @@ func (x *FlexibleTimeWindow) GetMaximumWindowInMinutes() uint32 {
 	return 0
 }
 
-// The event that a schedule puts on a bus. The target's input is its detail.
+// The event that a schedule puts on a bus. The target's input is its detail, and the schedule's ARN is its resource.
+// Runs for other kinds of target appear on no bus.
 type ScheduleEventParameters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 128 characters. Required.
 	DetailType string `protobuf:"bytes,1,opt,name=detail_type,json=detailType,proto3" json:"detail_type,omitempty"`
-	// 1 to 256 characters, not starting with `aws.`. Required.
+	// 1 to 256 characters, not starting with `aws.` or `bascule.`. Required.
 	Source        string `protobuf:"bytes,2,opt,name=source,proto3" json:"source,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -393,18 +394,52 @@ func (x *ScheduleKinesisParameters) GetPartitionKey() string {
 }
 
 // What a schedule invokes.
+//
+// Schedules of one group share a target if their targets differ only in input, event parameters, message group and
+// partition key. They then share its concurrency and its circuit breaker. Metrics show a shared target as the rule
+// `GROUP.ID` of the bus `aws.scheduler/runs`. A shared target counts against the account's limit until 15 days after
+// its last schedule is gone. Until then, a change that sends its role's tokens elsewhere needs `iam:PassRole` on that
+// role.
 type ScheduleTarget struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Any ARN that a rule's target can have, or `arn:aws:scheduler:::aws-sdk:SERVICE:ACTION` for an action that sends to
-	// one of those. Required.
+	// Any ARN that a rule's target can have, except a response or a bus in a linked region. Required.
+	//
+	// A universal target has the ARN `arn:aws:scheduler:::aws-sdk:SERVICE:ACTION`, and its input is the request of that
+	// action. The input must be JSON before placeholders are replaced, so put placeholders in quotes. Bascule stores the
+	// input and, separately, the payload that the input contains. The input of a universal target can therefore have only
+	// about 134,000 bytes. Only these actions and members are accepted:
+	//
+	//   - `sqs:sendMessage`: `QueueUrl`, `MessageBody`, `MessageGroupId` and `MessageAttributes`. A `BinaryValue` is
+	//     Base64.
+	//   - `sns:publish`: `TopicArn`, `Message`, `MessageGroupId`, `MessageAttributes`, `Subject` and `MessageStructure`.
+	//   - `lambda:invoke`: `FunctionName`, `Qualifier`, `Payload`, and `InvocationType` if it is `Event`. The call never
+	//     waits for the function's result.
+	//   - `sfn:startExecution`: `StateMachineArn` and `Input`.
+	//   - `eventbridge:putEvents`: `Entries` with a single entry, which has `Source`, `DetailType`, `Detail` and
+	//     `EventBusName`.
+	//
+	// `MessageDeduplicationId` and the `Name` of an execution are accepted with the value `<aws.scheduler.execution-id>`.
+	// They then get the id of the delivery, which is also unique to the run.
 	Arn string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
 	// The role for deliveries. It must be in the schedule's account, and trust scheduler.amazonaws.com. Required.
 	RoleArn string `protobuf:"bytes,2,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`
-	// The text that the target gets, at most 256,000 bytes. Empty means a standard event.
+	// The text that the target gets, at most 256,000 bytes. It must be JSON for a function or a state machine. These
+	// placeholders are replaced:
+	//
+	//   - `<aws.scheduler.schedule-arn>` becomes the schedule's ARN.
+	//   - `<aws.scheduler.scheduled-time>` becomes the due time, such as `2027-01-31T08:00:00Z`.
+	//   - `<aws.scheduler.execution-id>` becomes the run's id, which is the same in every attempt.
+	//   - `<aws.scheduler.attempt-number>` becomes the attempt's number, from 1. It is always 1 for a bus or a built-in
+	//     queue.
+	//
+	// If the input is empty, the target gets an event with the source `aws.scheduler` and the detail type `Scheduled
+	// Event`. Its `time` is the due time, and its `resources` holds the schedule's ARN. As in AWS, its detail is the text
+	// `"{}"`.
 	Input string `protobuf:"bytes,3,opt,name=input,proto3" json:"input,omitempty"`
 	// When to stop retrying. If absent, the defaults of `RetryPolicy` apply.
 	RetryPolicy *RetryPolicy `protobuf:"bytes,4,opt,name=retry_policy,json=retryPolicy,proto3" json:"retry_policy,omitempty"`
-	// The queue for runs that could not be delivered.
+	// The queue for runs that could not be delivered. Its messages have the group's ARN as `RULE_ARN`. They also have the
+	// attributes `SCHEDULE_ARN`, `SCHEDULED_TIME`, `EXECUTION_ID` and `IS_PAYLOAD_TRUNCATED`.
 	DeadLetterConfig *DeadLetterConfig `protobuf:"bytes,5,opt,name=dead_letter_config,json=deadLetterConfig,proto3" json:"dead_letter_config,omitempty"`
 	// Required for a bus, and refused for other targets.
 	EventBridgeParameters *ScheduleEventParameters `protobuf:"bytes,6,opt,name=event_bridge_parameters,json=eventBridgeParameters,proto3" json:"event_bridge_parameters,omitempty"`
@@ -683,11 +718,13 @@ type CreateScheduleRequest struct {
 	GroupName string `protobuf:"bytes,2,opt,name=group_name,json=groupName,proto3" json:"group_name,omitempty"`
 	// At most 512 characters.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	// `at(YYYY-MM-DDThh:mm:ss)`, `rate(VALUE UNIT)` or `cron(FIELDS)`, at most 256 characters. Required.
+	// `at(YYYY-MM-DDThh:mm:ss)`, `rate(VALUE UNIT)` or `cron(FIELDS)`, at most 256 characters. Required. The units of a
+	// rate are `minutes`, `hours` and `days`, also in the singular or in capitals. A day of a rate always has 24 hours.
 	ScheduleExpression string `protobuf:"bytes,4,opt,name=schedule_expression,json=scheduleExpression,proto3" json:"schedule_expression,omitempty"`
-	// An IANA time zone, such as `Europe/Berlin`. Empty means `UTC`.
+	// An IANA time zone, such as `Europe/Berlin`, or an offset, such as `UTC+05:30`. Empty means `UTC`. Nodes use the
+	// time zone database that is built into `basculed`, and ignore the machine's.
 	ScheduleExpressionTimezone string `protobuf:"bytes,5,opt,name=schedule_expression_timezone,json=scheduleExpressionTimezone,proto3" json:"schedule_expression_timezone,omitempty"`
-	// A recurring schedule is not due before this time. A rate counts from it.
+	// A recurring schedule is not due before this time. A rate counts from it. A one-time schedule ignores both dates.
 	StartDate *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=start_date,json=startDate,proto3" json:"start_date,omitempty"`
 	// A recurring schedule is not due after this time.
 	EndDate *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=end_date,json=endDate,proto3" json:"end_date,omitempty"`
@@ -1011,11 +1048,13 @@ type UpdateScheduleRequest struct {
 	GroupName string `protobuf:"bytes,2,opt,name=group_name,json=groupName,proto3" json:"group_name,omitempty"`
 	// At most 512 characters.
 	Description string `protobuf:"bytes,3,opt,name=description,proto3" json:"description,omitempty"`
-	// `at(YYYY-MM-DDThh:mm:ss)`, `rate(VALUE UNIT)` or `cron(FIELDS)`, at most 256 characters. Required.
+	// `at(YYYY-MM-DDThh:mm:ss)`, `rate(VALUE UNIT)` or `cron(FIELDS)`, at most 256 characters. Required. The units of a
+	// rate are `minutes`, `hours` and `days`, also in the singular or in capitals. A day of a rate always has 24 hours.
 	ScheduleExpression string `protobuf:"bytes,4,opt,name=schedule_expression,json=scheduleExpression,proto3" json:"schedule_expression,omitempty"`
-	// An IANA time zone, such as `Europe/Berlin`. Empty means `UTC`.
+	// An IANA time zone, such as `Europe/Berlin`, or an offset, such as `UTC+05:30`. Empty means `UTC`. Nodes use the
+	// time zone database that is built into `basculed`, and ignore the machine's.
 	ScheduleExpressionTimezone string `protobuf:"bytes,5,opt,name=schedule_expression_timezone,json=scheduleExpressionTimezone,proto3" json:"schedule_expression_timezone,omitempty"`
-	// A recurring schedule is not due before this time. A rate counts from it.
+	// A recurring schedule is not due before this time. A rate counts from it. A one-time schedule ignores both dates.
 	StartDate *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=start_date,json=startDate,proto3" json:"start_date,omitempty"`
 	// A recurring schedule is not due after this time.
 	EndDate *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=end_date,json=endDate,proto3" json:"end_date,omitempty"`

@@ -37,15 +37,39 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages schedules and their groups. Changes need feature level 2.
+// Manages schedules and their groups.
+//
+// Groups have tags, but schedules do not. For a schedule, `aws:ResourceTag/KEY` holds the tags of its group.
+// `iam:PassedToService` is `scheduler.amazonaws.com`. In the role's trust policy, `aws:SourceArn` is the ARN of the
+// group. A run is delivered with the permissions that the role has at that moment. If the role lacks the permission
+// until the run's maximum age, the run becomes a dead letter.
+//
+// Runs that are due together start in order of time, and accounts take turns. A run that cannot be stored, for example
+// on a full disk, is tried again at least once a minute. The schedules of a closed account do not run. After the
+// account is reopened, they catch up as after an outage.
+//
+// Reading the history of runs needs `bascule:ReadEventHistory` on the group. Seeing their input, and errors that quote
+// it, also needs `bascule:GetEvent` on the group. In calls for the history and for dead letters, give
+// `schedule-group/NAME` as the name of the bus.
 type SchedulesClient interface {
-	// Creates a schedule. It also needs `iam:PassRole` on the target's role, and what `PutTargets` needs for the target.
+	// Creates a schedule. Its name must be unique in its group. A recurring schedule that would never run is refused,
+	// unless it is disabled.
+	//
+	// Also needs `iam:PassRole` on the target's role, and all that PutTargets needs for the target, except an `Allow` on
+	// the dead-letter queue. A target bus is checked with the schedule's source and detail type.
 	CreateSchedule(ctx context.Context, in *CreateScheduleRequest, opts ...grpc.CallOption) (*CreateScheduleResponse, error)
 	// Returns a schedule with its next due times.
 	DescribeSchedule(ctx context.Context, in *DescribeScheduleRequest, opts ...grpc.CallOption) (*DescribeScheduleResponse, error)
-	// Replaces a schedule's whole definition: absent fields get their defaults. It needs the rights of a create.
+	// Replaces a schedule's whole definition: absent fields get their defaults. A rate without a start date starts anew
+	// only if the expression, the time zone, a date, the window or the state changes. `bascule schedule update` reads the
+	// schedule first, so that command also needs `scheduler:GetSchedule`.
+	//
+	// - The call needs the same permissions on the new target and its role as CreateSchedule.
+	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	UpdateSchedule(ctx context.Context, in *UpdateScheduleRequest, opts ...grpc.CallOption) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
+	//
+	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
 	// Lists schedules in order of group and name. Of a target it shows only the ARN.
 	ListSchedules(ctx context.Context, in *ListSchedulesRequest, opts ...grpc.CallOption) (*ListSchedulesResponse, error)
@@ -55,8 +79,11 @@ type SchedulesClient interface {
 	DescribeScheduleGroup(ctx context.Context, in *DescribeScheduleGroupRequest, opts ...grpc.CallOption) (*DescribeScheduleGroupResponse, error)
 	// Changes a group's description.
 	UpdateScheduleGroup(ctx context.Context, in *UpdateScheduleGroupRequest, opts ...grpc.CallOption) (*UpdateScheduleGroupResponse, error)
-	// Deletes a group with its schedules, so it also needs `scheduler:DeleteSchedule` on `schedule/GROUP/*`. A large group
-	// has the state `DELETING` for a while.
+	// Deletes a group with its schedules, which stop running at once. Also needs `scheduler:DeleteSchedule` on
+	// `schedule/GROUP/*`. A deny on a single schedule prevents the deletion. A group with more than 500 schedules, or 4
+	// MiB of inputs, has the state `DELETING` until all are gone. Such a group accepts no changes.
+	//
+	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteScheduleGroup(ctx context.Context, in *DeleteScheduleGroupRequest, opts ...grpc.CallOption) (*DeleteScheduleGroupResponse, error)
 	// Lists the groups in order of name.
 	ListScheduleGroups(ctx context.Context, in *ListScheduleGroupsRequest, opts ...grpc.CallOption) (*ListScheduleGroupsResponse, error)
@@ -174,15 +201,39 @@ func (c *schedulesClient) ListScheduleGroups(ctx context.Context, in *ListSchedu
 // All implementations must embed UnimplementedSchedulesServer
 // for forward compatibility.
 //
-// Manages schedules and their groups. Changes need feature level 2.
+// Manages schedules and their groups.
+//
+// Groups have tags, but schedules do not. For a schedule, `aws:ResourceTag/KEY` holds the tags of its group.
+// `iam:PassedToService` is `scheduler.amazonaws.com`. In the role's trust policy, `aws:SourceArn` is the ARN of the
+// group. A run is delivered with the permissions that the role has at that moment. If the role lacks the permission
+// until the run's maximum age, the run becomes a dead letter.
+//
+// Runs that are due together start in order of time, and accounts take turns. A run that cannot be stored, for example
+// on a full disk, is tried again at least once a minute. The schedules of a closed account do not run. After the
+// account is reopened, they catch up as after an outage.
+//
+// Reading the history of runs needs `bascule:ReadEventHistory` on the group. Seeing their input, and errors that quote
+// it, also needs `bascule:GetEvent` on the group. In calls for the history and for dead letters, give
+// `schedule-group/NAME` as the name of the bus.
 type SchedulesServer interface {
-	// Creates a schedule. It also needs `iam:PassRole` on the target's role, and what `PutTargets` needs for the target.
+	// Creates a schedule. Its name must be unique in its group. A recurring schedule that would never run is refused,
+	// unless it is disabled.
+	//
+	// Also needs `iam:PassRole` on the target's role, and all that PutTargets needs for the target, except an `Allow` on
+	// the dead-letter queue. A target bus is checked with the schedule's source and detail type.
 	CreateSchedule(context.Context, *CreateScheduleRequest) (*CreateScheduleResponse, error)
 	// Returns a schedule with its next due times.
 	DescribeSchedule(context.Context, *DescribeScheduleRequest) (*DescribeScheduleResponse, error)
-	// Replaces a schedule's whole definition: absent fields get their defaults. It needs the rights of a create.
+	// Replaces a schedule's whole definition: absent fields get their defaults. A rate without a start date starts anew
+	// only if the expression, the time zone, a date, the window or the state changes. `bascule schedule update` reads the
+	// schedule first, so that command also needs `scheduler:GetSchedule`.
+	//
+	// - The call needs the same permissions on the new target and its role as CreateSchedule.
+	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	UpdateSchedule(context.Context, *UpdateScheduleRequest) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
+	//
+	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
 	// Lists schedules in order of group and name. Of a target it shows only the ARN.
 	ListSchedules(context.Context, *ListSchedulesRequest) (*ListSchedulesResponse, error)
@@ -192,8 +243,11 @@ type SchedulesServer interface {
 	DescribeScheduleGroup(context.Context, *DescribeScheduleGroupRequest) (*DescribeScheduleGroupResponse, error)
 	// Changes a group's description.
 	UpdateScheduleGroup(context.Context, *UpdateScheduleGroupRequest) (*UpdateScheduleGroupResponse, error)
-	// Deletes a group with its schedules, so it also needs `scheduler:DeleteSchedule` on `schedule/GROUP/*`. A large group
-	// has the state `DELETING` for a while.
+	// Deletes a group with its schedules, which stop running at once. Also needs `scheduler:DeleteSchedule` on
+	// `schedule/GROUP/*`. A deny on a single schedule prevents the deletion. A group with more than 500 schedules, or 4
+	// MiB of inputs, has the state `DELETING` until all are gone. Such a group accepts no changes.
+	//
+	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteScheduleGroup(context.Context, *DeleteScheduleGroupRequest) (*DeleteScheduleGroupResponse, error)
 	// Lists the groups in order of name.
 	ListScheduleGroups(context.Context, *ListScheduleGroupsRequest) (*ListScheduleGroupsResponse, error)

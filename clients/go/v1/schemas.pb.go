@@ -30,11 +30,13 @@ type SchemaType int32
 const (
 	// Rejected where a type is required.
 	SchemaType_SCHEMA_TYPE_UNSPECIFIED SchemaType = 0
-	// JSON Schema Draft 4.
+	// JSON Schema Draft 4. Its `$schema` is `http://json-schema.org/draft-04/schema#`.
 	SchemaType_SCHEMA_TYPE_JSON_SCHEMA_DRAFT4 SchemaType = 1
-	// JSON Schema 2020-12.
+	// JSON Schema 2020-12. Its `$schema` is `https://json-schema.org/draft/2020-12/schema`.
 	SchemaType_SCHEMA_TYPE_JSON_SCHEMA_2020_12 SchemaType = 2
-	// OpenAPI 3.
+	// OpenAPI 3.0, which is read like Draft 4, or 3.1, which is read as 2020-12. The root is one of `components.schemas`:
+	// the one that `x-bascule-root` names at the top of the document, or else `AWSEvent`, or else the only one that no
+	// other refers to.
 	SchemaType_SCHEMA_TYPE_OPEN_API3 SchemaType = 3
 )
 
@@ -82,6 +84,19 @@ func (SchemaType) EnumDescriptor() ([]byte, []int) {
 }
 
 // What a new version must have in common with the newest one.
+//
+// The check treats changes as follows:
+//
+//   - Every mode allows editing a description, a default or `format`, and renaming a definition.
+//   - Every mode allows adding or removing an optional property. With `additionalProperties: false`, adding one is only
+//     backward compatible, and removing one is only forward compatible.
+//   - These are only backward compatible: making a property optional, adding a type, an `enum` value or an `anyOf`
+//     branch, and relaxing a restriction. The opposite changes are only forward compatible.
+//   - Editing `pattern`, `if`, `contains`, `patternProperties`, `propertyNames` or a dependency is never compatible.
+//   - Changing between describing the detail and the whole event is never compatible.
+//   - Versions in Drafts 6, 7 and 2020-12 can be compared with each other, but not with a version in Draft 4.
+//   - A new `oneOf` branch passes only if its type, or the value of a required property, differs from those of the other
+//     branches.
 type SchemaCompatibility int32
 
 const (
@@ -150,7 +165,8 @@ const (
 	SchemaDescribes_SCHEMA_DESCRIBES_UNSPECIFIED SchemaDescribes = 0
 	// The detail.
 	SchemaDescribes_SCHEMA_DESCRIBES_DETAIL SchemaDescribes = 1
-	// The whole event, as AWS's own schemas do.
+	// The whole event, as AWS's own schemas do. The root has the properties `detail` and `detail-type`, or is the
+	// component `AWSEvent`.
 	SchemaDescribes_SCHEMA_DESCRIBES_EVENT SchemaDescribes = 2
 )
 
@@ -1804,9 +1820,10 @@ type UpdateSchemaRequest struct {
 	Description *string `protobuf:"bytes,3,opt,name=description,proto3,oneof" json:"description,omitempty"`
 	// The language of the new version. Unspecified means that of the newest one.
 	Type SchemaType `protobuf:"varint,4,opt,name=type,proto3,enum=bascule.v1.SchemaType" json:"type,omitempty"`
-	// The content of the new version. The same text and type as the newest one make no new version.
+	// The content of the new version. The same text and type as the newest one make no new version. Any other text makes
+	// a new version, even if only its white space differs.
 	Content *string `protobuf:"bytes,5,opt,name=content,proto3,oneof" json:"content,omitempty"`
-	// Applies from this call on. Unspecified leaves it as it is.
+	// Applies from this call on, so also to a version that this call adds. Unspecified leaves it as it is.
 	Compatibility SchemaCompatibility `protobuf:"varint,6,opt,name=compatibility,proto3,enum=bascule.v1.SchemaCompatibility" json:"compatibility,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -2844,7 +2861,8 @@ func (x *CheckEventRequest) GetAllowStale() bool {
 	return false
 }
 
-// Where and why an event does not conform to a schema. It quotes no value of the event.
+// Where and why an event does not conform to a schema. It quotes no value of the event. The path can quote keys of the
+// event.
 type SchemaViolation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The place in the event, such as `detail.items[2].sku`.

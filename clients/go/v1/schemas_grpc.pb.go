@@ -44,7 +44,19 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages registries and schemas. Needs feature level 2.
+// Manages registries and schemas.
+//
+// A registry's policy can let other accounts read and change its schemas and tags. Their own policies must allow the
+// action too. Other accounts can never update or delete the registry, or read or change its policy.
+//
+// PutRule compares a pattern with the newest schemas of the bus's account, and with the schemas of the bus's
+// validators. Only schemas for which the caller has `schemas:DescribeSchema` count. A schema's source and detail type
+// come from its validator, or from `x-amazon-events-source` and `x-amazon-events-detail-type`.
+//
+// The warning NO_SCHEMA_MATCHES reports fields that a schema does not list, values of the wrong type or outside an
+// `enum`, and unknown detail types of a known source. An unknown source is reported only if it resembles a known
+// source, or if the pattern nearly fits a schema that names no source. The comparison is skipped if there are more than
+// 1,000 schemas, or if the pattern asks for the events of more than about 100 schemas.
 type SchemasClient interface {
 	// Creates a registry.
 	CreateRegistry(ctx context.Context, in *CreateRegistryRequest, opts ...grpc.CallOption) (*CreateRegistryResponse, error)
@@ -54,32 +66,69 @@ type SchemasClient interface {
 	UpdateRegistry(ctx context.Context, in *UpdateRegistryRequest, opts ...grpc.CallOption) (*UpdateRegistryResponse, error)
 	// Deletes a registry. Fails with RESOURCE_IN_USE while it has schemas.
 	DeleteRegistry(ctx context.Context, in *DeleteRegistryRequest, opts ...grpc.CallOption) (*DeleteRegistryResponse, error)
-	// Lists the account's registries in order of name, without their policies.
+	// Lists the account's registries in order of name, without their policies. Needs its action on `registry/*`.
 	ListRegistries(ctx context.Context, in *ListRegistriesRequest, opts ...grpc.CallOption) (*ListRegistriesResponse, error)
-	// Sets a registry's policy. Needs only `schemas:PutResourcePolicy`.
+	// Sets a registry's policy. Needs only `schemas:PutResourcePolicy`. A policy is refused if the caller could not
+	// replace it afterwards. Policy analysis and the block on public access cover registries.
 	PutRegistryPolicy(ctx context.Context, in *PutRegistryPolicyRequest, opts ...grpc.CallOption) (*PutRegistryPolicyResponse, error)
 	// Returns a registry's policy. Needs only `schemas:GetResourcePolicy`.
 	GetRegistryPolicy(ctx context.Context, in *GetRegistryPolicyRequest, opts ...grpc.CallOption) (*GetRegistryPolicyResponse, error)
 	// Removes a registry's policy. Needs only `schemas:DeleteResourcePolicy`.
 	DeleteRegistryPolicy(ctx context.Context, in *DeleteRegistryPolicyRequest, opts ...grpc.CallOption) (*DeleteRegistryPolicyResponse, error)
 	// Creates a schema with its version 1.
+	//
+	// These rules apply to the content:
+	//
+	//   - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
+	//   - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
+	//     than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
+	//   - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
+	//     warning KEYWORD_IGNORED, unless they start with `x-`.
+	//   - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
+	//     does not use are also ignored without a warning.
+	//   - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
+	//     keywords beside a `$ref`.
+	//   - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
+	//   - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
+	//   - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
+	//     unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
+	//   - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
+	//     `integer`.
+	//   - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
 	CreateSchema(ctx context.Context, in *CreateSchemaRequest, opts ...grpc.CallOption) (*CreateSchemaResponse, error)
 	// Returns a schema with the content of one version.
 	DescribeSchema(ctx context.Context, in *DescribeSchemaRequest, opts ...grpc.CallOption) (*DescribeSchemaResponse, error)
 	// Changes the fields that are present. Another content or type makes a new version, if it is compatible with the
 	// newest one. With `validate_only`, this is the compatibility check.
+	//
+	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
+	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	UpdateSchema(ctx context.Context, in *UpdateSchemaRequest, opts ...grpc.CallOption) (*UpdateSchemaResponse, error)
-	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it.
+	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it. A validator
+	// of another account does not prevent the deletion. All events then fail that validator, even if you create a schema
+	// with the same name.
 	DeleteSchema(ctx context.Context, in *DeleteSchemaRequest, opts ...grpc.CallOption) (*DeleteSchemaResponse, error)
-	// Lists a registry's schemas in order of name, without their content.
+	// Lists a registry's schemas in order of name, without their content. Needs its action on `schema/REGISTRY/*`.
 	ListSchemas(ctx context.Context, in *ListSchemasRequest, opts ...grpc.CallOption) (*ListSchemasResponse, error)
 	// Lists a schema's versions, oldest first.
 	ListSchemaVersions(ctx context.Context, in *ListSchemaVersionsRequest, opts ...grpc.CallOption) (*ListSchemaVersionsResponse, error)
-	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account names.
+	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account
+	// names. If you delete the newest version, the one before it becomes the newest, also for validators that follow the
+	// newest.
+	//
+	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
+	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	DeleteSchemaVersion(ctx context.Context, in *DeleteSchemaVersionRequest, opts ...grpc.CallOption) (*DeleteSchemaVersionResponse, error)
-	// Finds a registry's schemas by keywords.
+	// Finds a registry's schemas by keywords. Needs its action on `schema/REGISTRY/*`.
 	SearchSchemas(ctx context.Context, in *SearchSchemasRequest, opts ...grpc.CallOption) (*SearchSchemasResponse, error)
-	// Validates an event against a stored version, without putting it. Needs `schemas:DescribeSchema`.
+	// Validates an event against a stored version, without putting it.
+	//
+	// Here and in a validator, an event is invalid in these cases, even under `not`:
+	//
+	// - It needs more steps than it gets, or it nests too deeply.
+	// - An object repeats a key, because consumers differ on which value counts.
+	// - A number is beyond double precision, such as `1e999`.
+	// - A string has an unpaired surrogate.
 	CheckEvent(ctx context.Context, in *CheckEventRequest, opts ...grpc.CallOption) (*CheckEventResponse, error)
 }
 
@@ -265,7 +314,19 @@ func (c *schemasClient) CheckEvent(ctx context.Context, in *CheckEventRequest, o
 // All implementations must embed UnimplementedSchemasServer
 // for forward compatibility.
 //
-// Manages registries and schemas. Needs feature level 2.
+// Manages registries and schemas.
+//
+// A registry's policy can let other accounts read and change its schemas and tags. Their own policies must allow the
+// action too. Other accounts can never update or delete the registry, or read or change its policy.
+//
+// PutRule compares a pattern with the newest schemas of the bus's account, and with the schemas of the bus's
+// validators. Only schemas for which the caller has `schemas:DescribeSchema` count. A schema's source and detail type
+// come from its validator, or from `x-amazon-events-source` and `x-amazon-events-detail-type`.
+//
+// The warning NO_SCHEMA_MATCHES reports fields that a schema does not list, values of the wrong type or outside an
+// `enum`, and unknown detail types of a known source. An unknown source is reported only if it resembles a known
+// source, or if the pattern nearly fits a schema that names no source. The comparison is skipped if there are more than
+// 1,000 schemas, or if the pattern asks for the events of more than about 100 schemas.
 type SchemasServer interface {
 	// Creates a registry.
 	CreateRegistry(context.Context, *CreateRegistryRequest) (*CreateRegistryResponse, error)
@@ -275,32 +336,69 @@ type SchemasServer interface {
 	UpdateRegistry(context.Context, *UpdateRegistryRequest) (*UpdateRegistryResponse, error)
 	// Deletes a registry. Fails with RESOURCE_IN_USE while it has schemas.
 	DeleteRegistry(context.Context, *DeleteRegistryRequest) (*DeleteRegistryResponse, error)
-	// Lists the account's registries in order of name, without their policies.
+	// Lists the account's registries in order of name, without their policies. Needs its action on `registry/*`.
 	ListRegistries(context.Context, *ListRegistriesRequest) (*ListRegistriesResponse, error)
-	// Sets a registry's policy. Needs only `schemas:PutResourcePolicy`.
+	// Sets a registry's policy. Needs only `schemas:PutResourcePolicy`. A policy is refused if the caller could not
+	// replace it afterwards. Policy analysis and the block on public access cover registries.
 	PutRegistryPolicy(context.Context, *PutRegistryPolicyRequest) (*PutRegistryPolicyResponse, error)
 	// Returns a registry's policy. Needs only `schemas:GetResourcePolicy`.
 	GetRegistryPolicy(context.Context, *GetRegistryPolicyRequest) (*GetRegistryPolicyResponse, error)
 	// Removes a registry's policy. Needs only `schemas:DeleteResourcePolicy`.
 	DeleteRegistryPolicy(context.Context, *DeleteRegistryPolicyRequest) (*DeleteRegistryPolicyResponse, error)
 	// Creates a schema with its version 1.
+	//
+	// These rules apply to the content:
+	//
+	//   - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
+	//   - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
+	//     than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
+	//   - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
+	//     warning KEYWORD_IGNORED, unless they start with `x-`.
+	//   - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
+	//     does not use are also ignored without a warning.
+	//   - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
+	//     keywords beside a `$ref`.
+	//   - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
+	//   - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
+	//   - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
+	//     unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
+	//   - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
+	//     `integer`.
+	//   - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
 	CreateSchema(context.Context, *CreateSchemaRequest) (*CreateSchemaResponse, error)
 	// Returns a schema with the content of one version.
 	DescribeSchema(context.Context, *DescribeSchemaRequest) (*DescribeSchemaResponse, error)
 	// Changes the fields that are present. Another content or type makes a new version, if it is compatible with the
 	// newest one. With `validate_only`, this is the compatibility check.
+	//
+	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
+	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	UpdateSchema(context.Context, *UpdateSchemaRequest) (*UpdateSchemaResponse, error)
-	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it.
+	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it. A validator
+	// of another account does not prevent the deletion. All events then fail that validator, even if you create a schema
+	// with the same name.
 	DeleteSchema(context.Context, *DeleteSchemaRequest) (*DeleteSchemaResponse, error)
-	// Lists a registry's schemas in order of name, without their content.
+	// Lists a registry's schemas in order of name, without their content. Needs its action on `schema/REGISTRY/*`.
 	ListSchemas(context.Context, *ListSchemasRequest) (*ListSchemasResponse, error)
 	// Lists a schema's versions, oldest first.
 	ListSchemaVersions(context.Context, *ListSchemaVersionsRequest) (*ListSchemaVersionsResponse, error)
-	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account names.
+	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account
+	// names. If you delete the newest version, the one before it becomes the newest, also for validators that follow the
+	// newest.
+	//
+	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
+	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	DeleteSchemaVersion(context.Context, *DeleteSchemaVersionRequest) (*DeleteSchemaVersionResponse, error)
-	// Finds a registry's schemas by keywords.
+	// Finds a registry's schemas by keywords. Needs its action on `schema/REGISTRY/*`.
 	SearchSchemas(context.Context, *SearchSchemasRequest) (*SearchSchemasResponse, error)
-	// Validates an event against a stored version, without putting it. Needs `schemas:DescribeSchema`.
+	// Validates an event against a stored version, without putting it.
+	//
+	// Here and in a validator, an event is invalid in these cases, even under `not`:
+	//
+	// - It needs more steps than it gets, or it nests too deeply.
+	// - An object repeats a key, because consumers differ on which value counts.
+	// - A number is beyond double precision, such as `1e999`.
+	// - A string has an unpaired surrogate.
 	CheckEvent(context.Context, *CheckEventRequest) (*CheckEventResponse, error)
 	mustEmbedUnimplementedSchemasServer()
 }

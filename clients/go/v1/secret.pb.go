@@ -26,6 +26,21 @@ const (
 // A write-only value that never appears in responses, logs, errors or audit records. The exception is an access key's
 // secret, which the cluster generates and returns to the key's creator. Secrets are encrypted before they reach the
 // replicated log.
+//
+// An error of an API destination quotes the URL and the first 256 characters of the reply. There, `[secret]` replaces
+// the connection's key, password, token and secret parameters, also when they are encoded for a URL or JSON. It also
+// replaces URL segments of 20 or more characters, and values of 8 or more characters from the destination's query. A
+// reply that contains a secret of under 8 characters is left out. A secret that the server returns in another form is
+// not recognized.
+//
+// A new name, tag or description is refused if it contains a secret of one of these formats:
+//
+// - Bascule's key files, join and link tokens, session tokens, webhook signing secrets and secret access keys.
+// - PEM private keys, signed JSON Web Tokens, and URLs with a password of at least 8 characters that has a digit.
+// - Keys and tokens of AWS, Azure Storage, GitHub, GitLab, Google, npm, PyPI, Slack, Stripe and Vault.
+//
+// The error names the field, the format and the position. The check misses about one in fifty secret access keys.
+// Existing resources keep their values, and can still be updated and deleted.
 type Secret struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The value: 1 to 8,192 bytes of UTF-8. An empty value is rejected where a secret is required.

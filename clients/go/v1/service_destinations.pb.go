@@ -82,6 +82,9 @@ func (KafkaSaslMechanism) EnumDescriptor() ([]byte, []int) {
 }
 
 // One destination.
+//
+// If a Kafka broker, a subject or a routing key has answered nothing for a second and 16 events wait for it, Bascule
+// sends it only one more event per second. The other events are postponed without using up retries.
 type ServiceDestination struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// `KIND/NAME`. KIND is `kafka`, `nats`, `rabbitmq` or `grpc`. NAME has 1 to 64 characters from `.-_A-Za-z0-9`.
@@ -98,11 +101,12 @@ type ServiceDestination struct {
 	Plaintext bool `protobuf:"varint,5,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
 	// Kafka: the topic, 1 to 249 characters from `.-_A-Za-z0-9`.
 	Topic string `protobuf:"bytes,20,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Kafka: a template for the record's key. Empty means the event's id.
+	// Kafka: a template for the record's key. Empty means the event's id, or its ordering key if the target is ordered.
 	Key string `protobuf:"bytes,21,opt,name=key,proto3" json:"key,omitempty"`
 	// Kafka: how a user name and password are sent.
 	SaslMechanism KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism" json:"sasl_mechanism,omitempty"`
-	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. With any other login, each delivery
+	// fails.
 	SaslExtensions string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3" json:"sasl_extensions,omitempty"`
 	// NATS: a template for the subject.
 	Subject string `protobuf:"bytes,30,opt,name=subject,proto3" json:"subject,omitempty"`
@@ -288,28 +292,57 @@ type CreateServiceDestinationRequest struct {
 	// At most 512 characters.
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
 	// ARN of the connection that holds the login and TLS settings. It must be in the same account.
+	//
+	// RabbitMQ gets a password with PLAIN, and a token as the PLAIN password for its OAuth 2 plugin. With only a client
+	// certificate, the login is EXTERNAL. Without any credentials, the login is ANONYMOUS. NATS gets every kind of token
+	// as `auth_token`.
+	//
+	// A connection to AWS logs in to Amazon MSK with a token. That token would work at every cluster of the region.
+	// Bascule therefore sends it only with TLS, and only to MSK's own host names. If the connection has an endpoint, the
+	// token goes only to that host, and the node's credentials cannot be used. A rule without a role must be allowed by
+	// the connection's policy. A connection that a destination uses cannot be changed into a connection to AWS.
 	ConnectionArn string `protobuf:"bytes,3,opt,name=connection_arn,json=connectionArn,proto3" json:"connection_arn,omitempty"`
-	// The servers, each as `host:port`: 1 to 16. They are tried in turn.
+	// The servers, each as `host:port`: 1 to 16. They are tried in turn. List several Kafka brokers, because only these
+	// are asked for the leaders of partitions. All leaders get the same TLS settings and login.
 	Addresses []string `protobuf:"bytes,4,rep,name=addresses,proto3" json:"addresses,omitempty"`
 	// Connects without TLS. Works only for addresses in `delivery.allow_private`.
 	Plaintext bool `protobuf:"varint,5,opt,name=plaintext,proto3" json:"plaintext,omitempty"`
-	// Kafka: the topic, 1 to 249 characters from `.-_A-Za-z0-9`.
+	// Kafka: the topic, 1 to 249 characters from `.-_A-Za-z0-9`. Records are not compressed, and their timestamp is the
+	// time of sending. New partitions are used within a minute. If a Kafka quota asks for a pause, the node pauses for up
+	// to a minute. A slow broker delays only the events for that broker. If the topic has several leaders, the open calls
+	// to each leader hold at most 192 records, so batches are smaller.
 	Topic string `protobuf:"bytes,20,opt,name=topic,proto3" json:"topic,omitempty"`
-	// Kafka: a template for the record's key. Empty means the event's id.
+	// Kafka: a template for the record's key. Empty means the event's id, or its ordering key if the target is ordered. A
+	// key selects the same partition as in Java's producer.
 	Key string `protobuf:"bytes,21,opt,name=key,proto3" json:"key,omitempty"`
-	// Kafka: how a user name and password are sent.
+	// Kafka: how a user name and password are sent. SCRAM works with 4,096 to 16,384 iterations.
 	SaslMechanism KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism" json:"sasl_mechanism,omitempty"`
-	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. With any other login, each delivery
+	// fails.
 	SaslExtensions string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3" json:"sasl_extensions,omitempty"`
-	// NATS: a template for the subject.
+	// NATS: a template for the subject. A subject cannot begin with `$` or `_INBOX`. An event becomes a dead letter if a
+	// value from it is empty, begins with `$`, or contains `.`, `*`, `>` or white space.
 	Subject string `protobuf:"bytes,30,opt,name=subject,proto3" json:"subject,omitempty"`
-	// NATS: the stream that must store the events. Empty means any.
+	// NATS: the stream that must store the events. Empty means any. If another stream stores the subject, the event is
+	// retried.
 	Stream string `protobuf:"bytes,31,opt,name=stream,proto3" json:"stream,omitempty"`
 	// NATS: starts TLS before the server's greeting, for a server with `handshake_first`.
 	TlsFirst bool `protobuf:"varint,32,opt,name=tls_first,json=tlsFirst,proto3" json:"tls_first,omitempty"`
 	// RabbitMQ: the virtual host. Empty means `/`.
 	VirtualHost string `protobuf:"bytes,40,opt,name=virtual_host,json=virtualHost,proto3" json:"virtual_host,omitempty"`
 	// RabbitMQ: the exchange. Empty means the default exchange, where the routing key names a queue.
+	//
+	// An event is retried if the exchange is missing, or if the login or the exchange is denied. Messages have the
+	// content type `application/json`. Each target has its own channel. Beyond 127 targets, or the server's
+	// `channel_max`, targets share channels.
+	//
+	// Duplicates arise in these cases:
+	//
+	//   - One queue refuses an event. The other queues get the event again with each retry.
+	//   - A memory or disk alarm blocks publishers. Events time out and are retried, and every attempt may arrive after the
+	//     alarm.
+	//   - An event exceeds `max_message_size`, or a topic permission denies its key. The target's other unconfirmed events
+	//     may then arrive twice.
 	Exchange string `protobuf:"bytes,41,opt,name=exchange,proto3" json:"exchange,omitempty"`
 	// RabbitMQ: a template for the routing key.
 	RoutingKey string `protobuf:"bytes,42,opt,name=routing_key,json=routingKey,proto3" json:"routing_key,omitempty"`
@@ -641,11 +674,12 @@ type UpdateServiceDestinationRequest struct {
 	Plaintext *bool `protobuf:"varint,5,opt,name=plaintext,proto3,oneof" json:"plaintext,omitempty"`
 	// Kafka: the topic, 1 to 249 characters from `.-_A-Za-z0-9`.
 	Topic *string `protobuf:"bytes,20,opt,name=topic,proto3,oneof" json:"topic,omitempty"`
-	// Kafka: a template for the record's key. Empty means the event's id.
+	// Kafka: a template for the record's key. Empty means the event's id, or its ordering key if the target is ordered.
 	Key *string `protobuf:"bytes,21,opt,name=key,proto3,oneof" json:"key,omitempty"`
 	// Kafka: how a user name and password are sent.
 	SaslMechanism *KafkaSaslMechanism `protobuf:"varint,22,opt,name=sasl_mechanism,json=saslMechanism,proto3,enum=bascule.v1.KafkaSaslMechanism,oneof" json:"sasl_mechanism,omitempty"`
-	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. They need feature level 3.
+	// Kafka: SASL extensions for a login with a token, as `NAME=VALUE,NAME=VALUE`. With any other login, each delivery
+	// fails.
 	SaslExtensions *string `protobuf:"bytes,23,opt,name=sasl_extensions,json=saslExtensions,proto3,oneof" json:"sasl_extensions,omitempty"`
 	// NATS: a template for the subject.
 	Subject *string `protobuf:"bytes,30,opt,name=subject,proto3,oneof" json:"subject,omitempty"`

@@ -35,17 +35,50 @@ const (
 // Manages service destinations. Each setting belongs to one kind, and is refused for the others.
 //
 // A template is text in which `<$.detail.region>` stands for that value of the event, or a single path such as
-// `$.detail.id`. It has at most 255 bytes.
+// `$.detail.id`. Paths read the event before any input transformation. A template has at most 255 bytes. Its result has
+// at most 1,024 bytes, or what the protocol allows.
+//
+// On each node, the targets of a destination share its network connections if they have the same call settings. A
+// target that logs in with a role token has its own. A node opens one connection for NATS, RabbitMQ or gRPC, and
+// another for each gRPC target that has slow events. For Kafka it opens four per broker, and one for metadata.
+// Connections are replaced every minute, so they follow changes in DNS. An old connection stays open until its events
+// are answered. Connections to RabbitMQ have no heartbeats. Instead, a node never reuses a connection that has been
+// idle for 30 seconds. RabbitMQ logs `client unexpectedly closed TCP connection` when Bascule replaces a connection.
+// You can ignore that warning.
+//
+// Messages to brokers carry the headers `traceparent`, `tracestate` and `X-Amzn-Trace-Id`, if the event has those
+// values.
 type ServiceDestinationsClient interface {
-	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist.
-	// Its addresses are checked each time a node connects, not here.
+	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist. Its addresses are checked
+	// each time a node connects, not here. That check includes the addresses that a broker names.
+	//
+	// Also needs `bascule:CreateServiceDestination` on the connection, because the destination decides who gets the
+	// credentials. A connection to AWS also needs `bascule:UseConnection`. An account can have as many service
+	// destinations as its quota of API destinations allows.
+	//
+	// Two more cases need permissions:
+	//
+	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
+	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
+	//     access needs an `Allow`, unless the caller may change the sender's own setting.
+	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//     destination.
 	CreateServiceDestination(ctx context.Context, in *CreateServiceDestinationRequest, opts ...grpc.CallOption) (*CreateServiceDestinationResponse, error)
 	// Returns a destination.
 	DescribeServiceDestination(ctx context.Context, in *DescribeServiceDestinationRequest, opts ...grpc.CallOption) (*DescribeServiceDestinationResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. Changing more than the description also
+	// needs `bascule:CreateServiceDestination` on the connection.
+	//
+	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
+	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
+	//     the caller may change the sender's own setting.
+	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//     destination.
 	UpdateServiceDestination(ctx context.Context, in *UpdateServiceDestinationRequest, opts ...grpc.CallOption) (*UpdateServiceDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
+	//
+	// A `Deny` of `bascule:CreateServiceDestination` on the connection refuses the call.
 	DeleteServiceDestination(ctx context.Context, in *DeleteServiceDestinationRequest, opts ...grpc.CallOption) (*DeleteServiceDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListServiceDestinations(ctx context.Context, in *ListServiceDestinationsRequest, opts ...grpc.CallOption) (*ListServiceDestinationsResponse, error)
@@ -116,17 +149,50 @@ func (c *serviceDestinationsClient) ListServiceDestinations(ctx context.Context,
 // Manages service destinations. Each setting belongs to one kind, and is refused for the others.
 //
 // A template is text in which `<$.detail.region>` stands for that value of the event, or a single path such as
-// `$.detail.id`. It has at most 255 bytes.
+// `$.detail.id`. Paths read the event before any input transformation. A template has at most 255 bytes. Its result has
+// at most 1,024 bytes, or what the protocol allows.
+//
+// On each node, the targets of a destination share its network connections if they have the same call settings. A
+// target that logs in with a role token has its own. A node opens one connection for NATS, RabbitMQ or gRPC, and
+// another for each gRPC target that has slow events. For Kafka it opens four per broker, and one for metadata.
+// Connections are replaced every minute, so they follow changes in DNS. An old connection stays open until its events
+// are answered. Connections to RabbitMQ have no heartbeats. Instead, a node never reuses a connection that has been
+// idle for 30 seconds. RabbitMQ logs `client unexpectedly closed TCP connection` when Bascule replaces a connection.
+// You can ignore that warning.
+//
+// Messages to brokers carry the headers `traceparent`, `tracestate` and `X-Amzn-Trace-Id`, if the event has those
+// values.
 type ServiceDestinationsServer interface {
-	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist.
-	// Its addresses are checked each time a node connects, not here.
+	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist. Its addresses are checked
+	// each time a node connects, not here. That check includes the addresses that a broker names.
+	//
+	// Also needs `bascule:CreateServiceDestination` on the connection, because the destination decides who gets the
+	// credentials. A connection to AWS also needs `bascule:UseConnection`. An account can have as many service
+	// destinations as its quota of API destinations allows.
+	//
+	// Two more cases need permissions:
+	//
+	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
+	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
+	//     access needs an `Allow`, unless the caller may change the sender's own setting.
+	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//     destination.
 	CreateServiceDestination(context.Context, *CreateServiceDestinationRequest) (*CreateServiceDestinationResponse, error)
 	// Returns a destination.
 	DescribeServiceDestination(context.Context, *DescribeServiceDestinationRequest) (*DescribeServiceDestinationResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. Changing more than the description also
+	// needs `bascule:CreateServiceDestination` on the connection.
+	//
+	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
+	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
+	//     the caller may change the sender's own setting.
+	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//     destination.
 	UpdateServiceDestination(context.Context, *UpdateServiceDestinationRequest) (*UpdateServiceDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
+	//
+	// A `Deny` of `bascule:CreateServiceDestination` on the connection refuses the call.
 	DeleteServiceDestination(context.Context, *DeleteServiceDestinationRequest) (*DeleteServiceDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListServiceDestinations(context.Context, *ListServiceDestinationsRequest) (*ListServiceDestinationsResponse, error)

@@ -28,7 +28,35 @@ type Target struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Id within the rule, 1 to 64 characters from `.-_A-Za-z0-9`. Required.
 	Id string `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
-	// What to invoke: ARN of a queue, API destination, bus, log group …, 1 to 1,600 characters. Required.
+	// What to invoke, 1 to 1,600 characters. Required. `PutTargets` lists the forms.
+	//
+	// The ARN of a queue or bus can name a built-in resource or a resource in AWS. Bascule decides when the target is
+	// first stored, so a new connection or link never redirects a target. The first rule that applies decides:
+	//
+	//   - The target is in AWS if a connection covers the ARN and lists its service in `services`.
+	//   - The target is built in if it is a standard queue, an existing FIFO queue or a bus, in this cluster's region and
+	//     in one of its accounts.
+	//   - The target is a forwarder if it is a bus in a linked region. A forwarder takes no input, retry policy or call
+	//     settings. Its role needs `events:PutEvents` on the ARN.
+	//   - The target is in AWS if a connection covers the ARN.
+	//   - The target is built in if it is a standard queue or a bus in this cluster's region.
+	//   - The target is built in if it is a missing FIFO queue in this cluster's region and in one of its accounts, except
+	//     in the emulator.
+	//   - Any other target is refused.
+	//
+	// In AWS, Bascule calls an asynchronous `Invoke`, `StartExecution`, `PublishBatch`, `SendMessageBatch`, `PutRecords`
+	// or `PutEvents`. A compatible server must support the call for its service.
+	//
+	// For Step Functions, the delivery id is the execution name. For a FIFO queue or topic in AWS, it is the
+	// deduplication id, which AWS remembers for five minutes. A redrive keeps the id, so a state machine does not run
+	// again for the same event.
+	//
+	// A bus in AWS gives each event a new id, account and region. It refuses sources that start with `aws.`, including
+	// scheduled events.
+	//
+	// For API Gateway, the method `*` or `ANY` means `POST`. Policies in Bascule see the ARN with each `*` unfilled, so
+	// deny single paths or methods in AWS. Any 3xx or 4xx response that is not retryable causes a dead letter. An
+	// incomplete response is retried, and a response of more than 512 KiB needs a `Content-Length`.
 	Arn string `protobuf:"bytes,2,opt,name=arn,proto3" json:"arn,omitempty"`
 	// The role used for delivery, at most 1,600 characters; empty means the rule's role. It must be in the rule's account
 	// and trust events.amazonaws.com for this rule, and the caller needs `iam:PassRole` on it. Required for bus targets.
@@ -38,6 +66,18 @@ type Target struct {
 	// policy must allow events.amazonaws.com.
 	RoleArn string `protobuf:"bytes,3,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`
 	// When to stop retrying. If absent, the defaults of `RetryPolicy` apply.
+	//
+	// For a target in AWS, the error's code decides before its HTTP status:
+	//
+	//   - Throttling or a quota is retried as `THROTTLING`.
+	//   - An expired, unknown or wrong key, or a wrong clock, is retried as `NO_PERMISSIONS`. Temporary credentials are
+	//     replaced.
+	//   - A failure of STS is retried as `FAILED_TO_ASSUME_ROLE`.
+	//   - 5xx, 408, 409, an error without a code, and a damaged reply are retried as `ERROR_FROM_TARGET`.
+	//   - Denied access, also to the target's KMS key, causes a dead letter with `NO_PERMISSIONS`.
+	//   - A missing target causes a dead letter with `NO_RESOURCE`.
+	//   - An event that is too large or invalid causes a dead letter with `INVALID_PARAMETER`. If AWS refuses a whole batch
+	//     as invalid, Bascule halves the batch until the invalid event is alone.
 	RetryPolicy *RetryPolicy `protobuf:"bytes,4,opt,name=retry_policy,json=retryPolicy,proto3" json:"retry_policy,omitempty"`
 	// The queue for undeliverable events. If it is absent, or events.amazonaws.com may not send to it, they go to the
 	// bus's dead-letter table. For a queue in the rule's account, the caller needs sqs:SendMessage.
@@ -45,10 +85,11 @@ type Target struct {
 	// What to add to the request of an API destination or API Gateway target. Not used by the built-in kinds, and
 	// rejected on the others.
 	HttpParameters *HttpParameters `protobuf:"bytes,6,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
-	// Valid JSON text that is sent instead of the event, at most 8,192 characters. At most one of `input`, `input_path` and
-	// `input_transformer` may be given.
+	// Valid JSON text that is sent instead of the event, at most 8,192 characters. At most one of `input`, `input_path`
+	// and `input_transformer` may be given.
 	Input *string `protobuf:"bytes,7,opt,name=input,proto3,oneof" json:"input,omitempty"`
-	// Path of the part of the event that is sent, such as `$.detail.items[0]`, at most 256 characters.
+	// Path of the part of the event that is sent, such as `$.detail.items[0]`, at most 256 characters. If the path finds
+	// nothing, the event becomes a dead letter with the code `INVALID_JSON`.
 	InputPath *string `protobuf:"bytes,8,opt,name=input_path,json=inputPath,proto3,oneof" json:"input_path,omitempty"`
 	// Transforms the event before delivery. Like `input` and `input_path`, it is not allowed for bus targets.
 	InputTransformer *InputTransformer `protobuf:"bytes,9,opt,name=input_transformer,json=inputTransformer,proto3" json:"input_transformer,omitempty"`
@@ -63,7 +104,7 @@ type Target struct {
 	// Output only: whether deliveries to the target are paused.
 	Paused bool `protobuf:"varint,14,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Whether the target gets the events of one ordering key one at a time, in order. A FIFO queue or topic always does.
-	// If absent, an existing target keeps its setting. A change applies to later events. Needs feature level 3.
+	// If absent, an existing target keeps its setting. A change applies to later events.
 	Ordered       *bool `protobuf:"varint,16,opt,name=ordered,proto3,oneof" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -207,8 +248,9 @@ func (x *Target) GetOrdered() bool {
 // The settings of a target that is a queue, or a FIFO topic of SNS.
 type SqsParameters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The message group: text, or a path into the event such as `$.detail.customer`. At most 100 characters. Without
-	// it, the group for a FIFO queue or topic is the event's ordering key, or else its id.
+	// The message group: text, or a path into the event such as `$.detail.customer`. At most 100 characters. Without it,
+	// the group for a FIFO queue or topic is the event's ordering key, or else its id. A path reads the event before any
+	// input transformation. An event without that value becomes a dead letter.
 	MessageGroupId string `protobuf:"bytes,1,opt,name=message_group_id,json=messageGroupId,proto3" json:"message_group_id,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -254,7 +296,9 @@ func (x *SqsParameters) GetMessageGroupId() string {
 // The settings of a target that is a Kinesis stream.
 type KinesisParameters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Path of the partition key in the event, at most 256 characters. Without these parameters the event's id is the key.
+	// Path of the partition key in the event, at most 256 characters. The path reads the event before any input
+	// transformation. An event without that value becomes a dead letter. Without these parameters, the key is the event's
+	// ordering key if the target is ordered and the event has one. Otherwise the key is the event's id.
 	PartitionKeyPath string `protobuf:"bytes,1,opt,name=partition_key_path,json=partitionKeyPath,proto3" json:"partition_key_path,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -297,14 +341,20 @@ func (x *KinesisParameters) GetPartitionKeyPath() string {
 	return ""
 }
 
-// Limits on the calls to a target. Each absent field has the default of the target's kind.
+// Limits on the calls to a target. Each absent field has the default of the target's kind, which `PutTargets` lists. A
+// node has at most 16 MiB of events in flight for one target, so large events get fewer concurrent calls.
 type CallSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time for one call, 100 to 60,000 milliseconds.
 	TimeoutMs *uint32 `protobuf:"varint,1,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
 	// Calls that one node has open at the same time, 1 to 128.
+	//
+	// For Kafka, this limits the calls to each broker, for all targets of the destination that have the same call
+	// settings. For NATS and RabbitMQ, a target has at most this number times the batch size of unconfirmed events. For
+	// gRPC, setting this field turns off the separate calls for slow events.
 	MaxConcurrentCalls *uint32 `protobuf:"varint,2,opt,name=max_concurrent_calls,json=maxConcurrentCalls,proto3,oneof" json:"max_concurrent_calls,omitempty"`
-	// Events per call, from 1 to the most that the target's kind takes.
+	// Events per call, from 1 to the most that the target's kind takes. Each event of a batch succeeds or fails
+	// separately. Bascule batches only events that are already waiting, so batching adds no delay.
 	MaxBatchSize  *uint32 `protobuf:"varint,3,opt,name=max_batch_size,json=maxBatchSize,proto3,oneof" json:"max_batch_size,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -371,7 +421,7 @@ type InputTransformer struct {
 	// A template with `<variable>` placeholders, 1 to 8,192 characters. Outside quotes a variable is replaced by JSON;
 	// inside quotes, by the string's characters without escaping. Predefined variables: `aws.events.rule-arn`,
 	// `aws.events.rule-name`, `aws.events.event.ingestion-time`, `aws.events.event` (without `detail`, and with
-	// `detailType` for `detail-type`), `aws.events.event.json`.
+	// `detailType` for `detail-type`), `aws.events.event.json`. Inside quotes, the array `["x","y"]` becomes `[x,y]`.
 	InputTemplate string `protobuf:"bytes,2,opt,name=input_template,json=inputTemplate,proto3" json:"input_template,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -422,13 +472,18 @@ func (x *InputTransformer) GetInputTemplate() string {
 }
 
 // What a target adds to its HTTP request. The connection's parameters override these.
+//
+// A value can be a path into the event, such as `$.detail.id`. If the path of a header or query parameter finds
+// nothing, the value is empty.
 type HttpParameters struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Headers by name, at most 100; names as in RFC 9110, values at most 512 characters without control characters.
+	// Headers that Bascule sets, such as `Host` and `webhook-id`, are refused. `User-Agent` has no effect.
 	HeaderParameters map[string]string `protobuf:"bytes,1,rep,name=header_parameters,json=headerParameters,proto3" json:"header_parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Query parameters by name, at most 100; names and values at most 512 characters, percent-encoded when sent.
 	QueryStringParameters map[string]string `protobuf:"bytes,2,rep,name=query_string_parameters,json=queryStringParameters,proto3" json:"query_string_parameters,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	// One value for each `*` of the endpoint, in order, each at most 512 characters, percent-encoded when sent.
+	// One value for each `*` of the endpoint, in order, each at most 512 characters, percent-encoded when sent. If a path
+	// into the event finds nothing, the event becomes a dead letter, because the request would address another resource.
 	PathParameterValues []string `protobuf:"bytes,3,rep,name=path_parameter_values,json=pathParameterValues,proto3" json:"path_parameter_values,omitempty"`
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
@@ -649,6 +704,12 @@ type PutTargetsResponse struct {
 	// One per entry that was not written.
 	FailedEntries []*TargetFailure `protobuf:"bytes,2,rep,name=failed_entries,json=failedEntries,proto3" json:"failed_entries,omitempty"`
 	// Warnings about stored targets that cannot currently receive events.
+	//
+	// A `BUS_LOOP` warning shows how a target leads back to the rule's bus. On the AWS endpoint, that warning appears
+	// only in the node's log. The search for loops ignores disabled rules, and the account's rules for another `source`,
+	// `detail-type`, `account` or `region`. It includes rules of other accounts that may forward, but hides their names.
+	// It follows at most 16 buses. It stops without a warning after 200,000 rules, or after 1,000 targets that involve
+	// other accounts.
 	Warnings []*Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, or if nothing was written, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
@@ -723,7 +784,7 @@ type RemoveTargetsRequest struct {
 	EventBusName string `protobuf:"bytes,2,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
 	// 1 to 10 ids.
 	Ids []string `protobuf:"bytes,3,rep,name=ids,proto3" json:"ids,omitempty"`
-	// Needed for a rule that a service owns; changes nothing for others.
+	// Has no effect. EventBridge needs it for a rule that a service owns, and Bascule has no such rules.
 	Force bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

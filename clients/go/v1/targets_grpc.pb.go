@@ -31,13 +31,62 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages the targets of rules. A rule has at most five.
+// Manages the targets of rules. By default, a rule can have five targets. A quota can raise that limit.
 type TargetsClient interface {
 	// Adds targets to a rule, replacing any with the same id. Each entry succeeds or fails separately. An ARN in another
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
 	// not exist or does not allow the rule is accepted with a warning.
+	//
+	// A new ARN for an existing id cancels that target's pending deliveries. A paused target stays paused.
+	//
+	// These ARNs name targets that are configured in this cluster:
+	//
+	//   - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
+	//   - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
+	//   - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
+	//   - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
+	//   - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
+	//   - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
+	//     allowed the response's call.
+	//
+	// A target in AWS is a queue or bus with an ARN as above, or one of these:
+	//
+	// - Lambda: `arn:aws:lambda:REGION:ACCOUNT:function:NAME[:QUALIFIER]`
+	// - Step Functions: `arn:aws:states:REGION:ACCOUNT:stateMachine:NAME[:QUALIFIER]`
+	// - SNS: `arn:aws:sns:REGION:ACCOUNT:NAME[.fifo]`
+	// - Kinesis: `arn:aws:kinesis:REGION:ACCOUNT:stream/NAME`
+	// - API Gateway: `arn:aws:execute-api:REGION:ACCOUNT:API/STAGE/METHOD/PATH`
+	//
+	// The defaults of `call_settings` depend on the kind of target:
+	//
+	// - API destination: a timeout of 5 seconds, 128 concurrent calls per shard group, and 1 event per call.
+	// - Lambda, Step Functions and API Gateway: 5 seconds, 128 concurrent calls, and 1 event per call.
+	// - SNS, and a queue or bus in AWS: 5 seconds, 16 concurrent calls, and 10 events per call.
+	// - Kinesis: 5 seconds, 8 concurrent calls, and 500 events per call.
+	// - Kafka and gRPC: 10 seconds, 4 concurrent calls, and 100 events or 900 KiB per call.
+	// - NATS and RabbitMQ: 10 seconds, no limit on concurrent calls, and a batch size of 100.
+	//
+	// These rules about permissions apply:
+	//
+	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	//   - The caller also needs the permissions in docs/security/target-permissions.md. Where no `Allow` is needed, a
+	//     statement of the target that denies everyone, or everyone but the target's role, applies to the delivery and not
+	//     to the caller. For a key, `kms:ViaService` is the service of the resource that the key encrypts.
+	//   - For a response to findings, the caller must not be denied the response's action on all resources, or on any
+	//     existing user, role or webhook source.
+	//   - If the caller is denied only some events on a target bus, Bascule checks each source and detail type that the
+	//     rule's pattern lists, up to 100 combinations. A field counts as any value if it is absent, has more values, or
+	//     uses an operator such as `prefix`.
+	//   - Only the bus's own account can add a target in AWS. A target that another account adds acts for that account,
+	//     which is the `aws:SourceAccount`. Without a role, and for dead letters, the queue's policy must allow
+	//     `events.amazonaws.com`. A queue of the bus's owner can instead allow the other account to send. Outside the
+	//     adding account, a policy that allows the rule's ARN as `aws:SourceArn` must also name that account as
+	//     `aws:SourceAccount`. Such a target gets no events while either account is closed, or while its account is denied
+	//     `bascule:TailEvents` on the bus or `kms:Decrypt` on the bus's key.
 	PutTargets(ctx context.Context, in *PutTargetsRequest, opts ...grpc.CallOption) (*PutTargetsResponse, error)
 	// Removes targets from a rule. Their pending deliveries are dropped and counted as cancelled.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	RemoveTargets(ctx context.Context, in *RemoveTargetsRequest, opts ...grpc.CallOption) (*RemoveTargetsResponse, error)
 	// Lists the targets of a rule in order of id.
 	ListTargetsByRule(ctx context.Context, in *ListTargetsByRuleRequest, opts ...grpc.CallOption) (*ListTargetsByRuleResponse, error)
@@ -97,13 +146,62 @@ func (c *targetsClient) ListRuleNamesByTarget(ctx context.Context, in *ListRuleN
 // All implementations must embed UnimplementedTargetsServer
 // for forward compatibility.
 //
-// Manages the targets of rules. A rule has at most five.
+// Manages the targets of rules. By default, a rule can have five targets. A quota can raise that limit.
 type TargetsServer interface {
 	// Adds targets to a rule, replacing any with the same id. Each entry succeeds or fails separately. An ARN in another
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
 	// not exist or does not allow the rule is accepted with a warning.
+	//
+	// A new ARN for an existing id cancels that target's pending deliveries. A paused target stays paused.
+	//
+	// These ARNs name targets that are configured in this cluster:
+	//
+	//   - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
+	//   - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
+	//   - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
+	//   - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
+	//   - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
+	//   - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
+	//     allowed the response's call.
+	//
+	// A target in AWS is a queue or bus with an ARN as above, or one of these:
+	//
+	// - Lambda: `arn:aws:lambda:REGION:ACCOUNT:function:NAME[:QUALIFIER]`
+	// - Step Functions: `arn:aws:states:REGION:ACCOUNT:stateMachine:NAME[:QUALIFIER]`
+	// - SNS: `arn:aws:sns:REGION:ACCOUNT:NAME[.fifo]`
+	// - Kinesis: `arn:aws:kinesis:REGION:ACCOUNT:stream/NAME`
+	// - API Gateway: `arn:aws:execute-api:REGION:ACCOUNT:API/STAGE/METHOD/PATH`
+	//
+	// The defaults of `call_settings` depend on the kind of target:
+	//
+	// - API destination: a timeout of 5 seconds, 128 concurrent calls per shard group, and 1 event per call.
+	// - Lambda, Step Functions and API Gateway: 5 seconds, 128 concurrent calls, and 1 event per call.
+	// - SNS, and a queue or bus in AWS: 5 seconds, 16 concurrent calls, and 10 events per call.
+	// - Kinesis: 5 seconds, 8 concurrent calls, and 500 events per call.
+	// - Kafka and gRPC: 10 seconds, 4 concurrent calls, and 100 events or 900 KiB per call.
+	// - NATS and RabbitMQ: 10 seconds, no limit on concurrent calls, and a batch size of 100.
+	//
+	// These rules about permissions apply:
+	//
+	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	//   - The caller also needs the permissions in docs/security/target-permissions.md. Where no `Allow` is needed, a
+	//     statement of the target that denies everyone, or everyone but the target's role, applies to the delivery and not
+	//     to the caller. For a key, `kms:ViaService` is the service of the resource that the key encrypts.
+	//   - For a response to findings, the caller must not be denied the response's action on all resources, or on any
+	//     existing user, role or webhook source.
+	//   - If the caller is denied only some events on a target bus, Bascule checks each source and detail type that the
+	//     rule's pattern lists, up to 100 combinations. A field counts as any value if it is absent, has more values, or
+	//     uses an operator such as `prefix`.
+	//   - Only the bus's own account can add a target in AWS. A target that another account adds acts for that account,
+	//     which is the `aws:SourceAccount`. Without a role, and for dead letters, the queue's policy must allow
+	//     `events.amazonaws.com`. A queue of the bus's owner can instead allow the other account to send. Outside the
+	//     adding account, a policy that allows the rule's ARN as `aws:SourceArn` must also name that account as
+	//     `aws:SourceAccount`. Such a target gets no events while either account is closed, or while its account is denied
+	//     `bascule:TailEvents` on the bus or `kms:Decrypt` on the bus's key.
 	PutTargets(context.Context, *PutTargetsRequest) (*PutTargetsResponse, error)
 	// Removes targets from a rule. Their pending deliveries are dropped and counted as cancelled.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	RemoveTargets(context.Context, *RemoveTargetsRequest) (*RemoveTargetsResponse, error)
 	// Lists the targets of a rule in order of id.
 	ListTargetsByRule(context.Context, *ListTargetsByRuleRequest) (*ListTargetsByRuleResponse, error)

@@ -35,8 +35,16 @@ const (
 	// It is accepted, counted and marked in the history.
 	ValidationMode_VALIDATION_MODE_WARN ValidationMode = 2
 	// It is refused with ENTRY_SCHEMA_VIOLATED.
+	//
+	// The other entries of the call go on. The AWS endpoint reports `InvalidArgument`. A CloudEvent or an inbound webhook
+	// gets HTTP 400. An event that a rule forwards from another bus or region becomes a dead letter at the sender without
+	// retries, and later events go on. An event from the Scheduler becomes a failed run.
 	ValidationMode_VALIDATION_MODE_REJECT ValidationMode = 3
 	// It is acknowledged and kept as a dead letter of the bus. No rule, archive or tail gets it.
+	//
+	// The event is encrypted with the bus's key. Only a redrive releases it; replays and ResendEvent do not. A released
+	// event keeps its id, and is dropped if no rule or archive matches it. Releasing it without validation needs
+	// `bascule:RedriveDeadLetters`, `bascule:UpdateValidator` and `events:UpdateEventBus`, all on the bus.
 	ValidationMode_VALIDATION_MODE_QUARANTINE ValidationMode = 4
 )
 
@@ -108,7 +116,7 @@ type Validator struct {
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode" json:"mode,omitempty"`
 	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
-	// uuid. Needs feature level 3.
+	// uuid.
 	EnforceFormats bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3" json:"enforce_formats,omitempty"`
 	// The version of the schema that applies now; 0 if none does.
 	CurrentVersion uint32 `protobuf:"varint,21,opt,name=current_version,json=currentVersion,proto3" json:"current_version,omitempty"`
@@ -276,11 +284,21 @@ type CreateValidatorRequest struct {
 	// ARN of the schema. Without one, every event that the validator applies to is invalid.
 	SchemaArn string `protobuf:"bytes,6,opt,name=schema_arn,json=schemaArn,proto3" json:"schema_arn,omitempty"`
 	// The version of the schema; 0 follows the newest. Required for another account's schema.
+	//
+	// In a settings folder, `SchemaVersion` is a number in the cluster that you apply the folder to. If the schema will
+	// have no such version, `plan` and `apply` stop before any change. They cannot foresee the number of a new version
+	// after the newest version was deleted. `PinnedSchema` instead pins the version with that type and content, apart
+	// from white space. That needs `schemas:ListSchemaVersions`. A version that `apply` adds for this purpose need not be
+	// compatible, and the schema's own content stays the newest version.
+	//
+	// Another account's registry must allow `schemas:DescribeSchema`. The validator keeps using its version if that
+	// policy changes. If the owner deletes the version, every event is invalid. Without the permission or the version,
+	// you cannot change the validator's mode. Give the validator another schema, or delete it.
 	SchemaVersion uint32 `protobuf:"varint,7,opt,name=schema_version,json=schemaVersion,proto3" json:"schema_version,omitempty"`
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode" json:"mode,omitempty"`
 	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
-	// uuid. Needs feature level 3.
+	// uuid. These formats are checked in every draft.
 	EnforceFormats bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3" json:"enforce_formats,omitempty"`
 	// At most 50 tags. Setting them also needs `events:TagResource`.
 	Tags map[string]string `protobuf:"bytes,17,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -581,7 +599,7 @@ type UpdateValidatorRequest struct {
 	// What happens to an invalid event. The default is `REJECT`.
 	Mode *ValidationMode `protobuf:"varint,8,opt,name=mode,proto3,enum=bascule.v1.ValidationMode,oneof" json:"mode,omitempty"`
 	// Whether `format` is checked: date, date-time, time, duration, email, hostname, ipv4, ipv6, uri, uri-reference and
-	// uuid. Needs feature level 3.
+	// uuid.
 	EnforceFormats *bool `protobuf:"varint,9,opt,name=enforce_formats,json=enforceFormats,proto3,oneof" json:"enforce_formats,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

@@ -32,15 +32,34 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages validators. Of a bus's validators, the most specific one applies to an event: that for its source and detail
-// type, then that for its source, then that for its detail type, then that for any event. Changes need feature level 2,
-// and `events:UpdateEventBus` on the bus.
+// Manages validators. Only the most specific validator of a bus applies to an event. A validator for a source and a
+// detail type is the most specific. Next come a validator for a source, one for a detail type, and one for any event.
+// Every change also needs `events:UpdateEventBus` on the bus.
+//
+// Events are validated whether or not a rule matches them. Imported findings are validated too. An event is also
+// invalid if it cannot be checked: it has a repeated key, it exceeds the limits on work or depth, or its schema was
+// deleted. A warning or refusal quotes no value of the event. Only the event's sender and its readers see the path in
+// the event.
+//
+// Replays, resends and redrives of failed deliveries are not validated, because the bus has accepted those events
+// before. Bascule's own events are not validated either: scheduled rules, alarms, audit records and its findings. To be
+// sure that a put through another node sees a change, pass the change's `control_index` as `min_control_index`.
 type ValidatorsClient interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
+	//
+	// With a schema, it also needs `schemas:DescribeSchema` on that schema. The bus cannot be deleted before its
+	// validators.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
+	// events.
 	CreateValidator(ctx context.Context, in *CreateValidatorRequest, opts ...grpc.CallOption) (*CreateValidatorResponse, error)
 	// Returns a validator.
 	DescribeValidator(ctx context.Context, in *DescribeValidatorRequest, opts ...grpc.CallOption) (*DescribeValidatorResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. With a schema, it also needs
+	// `schemas:DescribeSchema` on that schema.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
+	// events.
 	UpdateValidator(ctx context.Context, in *UpdateValidatorRequest, opts ...grpc.CallOption) (*UpdateValidatorResponse, error)
 	// Deletes a validator. The events that it has quarantined stay.
 	DeleteValidator(ctx context.Context, in *DeleteValidatorRequest, opts ...grpc.CallOption) (*DeleteValidatorResponse, error)
@@ -110,15 +129,34 @@ func (c *validatorsClient) ListValidators(ctx context.Context, in *ListValidator
 // All implementations must embed UnimplementedValidatorsServer
 // for forward compatibility.
 //
-// Manages validators. Of a bus's validators, the most specific one applies to an event: that for its source and detail
-// type, then that for its source, then that for its detail type, then that for any event. Changes need feature level 2,
-// and `events:UpdateEventBus` on the bus.
+// Manages validators. Only the most specific validator of a bus applies to an event. A validator for a source and a
+// detail type is the most specific. Next come a validator for a source, one for a detail type, and one for any event.
+// Every change also needs `events:UpdateEventBus` on the bus.
+//
+// Events are validated whether or not a rule matches them. Imported findings are validated too. An event is also
+// invalid if it cannot be checked: it has a repeated key, it exceeds the limits on work or depth, or its schema was
+// deleted. A warning or refusal quotes no value of the event. Only the event's sender and its readers see the path in
+// the event.
+//
+// Replays, resends and redrives of failed deliveries are not validated, because the bus has accepted those events
+// before. Bascule's own events are not validated either: scheduled rules, alarms, audit records and its findings. To be
+// sure that a put through another node sees a change, pass the change's `control_index` as `min_control_index`.
 type ValidatorsServer interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
+	//
+	// With a schema, it also needs `schemas:DescribeSchema` on that schema. The bus cannot be deleted before its
+	// validators.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
+	// events.
 	CreateValidator(context.Context, *CreateValidatorRequest) (*CreateValidatorResponse, error)
 	// Returns a validator.
 	DescribeValidator(context.Context, *DescribeValidatorRequest) (*DescribeValidatorResponse, error)
-	// Changes the fields that are present and leaves the others as they are.
+	// Changes the fields that are present and leaves the others as they are. With a schema, it also needs
+	// `schemas:DescribeSchema` on that schema.
+	//
+	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
+	// events.
 	UpdateValidator(context.Context, *UpdateValidatorRequest) (*UpdateValidatorResponse, error)
 	// Deletes a validator. The events that it has quarantined stay.
 	DeleteValidator(context.Context, *DeleteValidatorRequest) (*DeleteValidatorResponse, error)

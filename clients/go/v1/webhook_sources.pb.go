@@ -30,15 +30,23 @@ type WebhookPreset int32
 const (
 	// No preset: the source's own fields describe the signature.
 	WebhookPreset_WEBHOOK_PRESET_UNSPECIFIED WebhookPreset = 0
-	// Any sender that follows the Standard Webhooks specification with a shared secret.
+	// Any sender that follows the Standard Webhooks specification with a shared secret. The `v1` signature in
+	// `webhook-signature`, or in Svix's `svix-signature`, covers the id, the time and the body. The detail type is
+	// `$.type`. A repeat has the same `webhook-id`.
 	WebhookPreset_WEBHOOK_PRESET_STANDARD WebhookPreset = 1
-	// GitHub.
+	// GitHub. The signature in `X-Hub-Signature-256` covers only the body. The detail type is `X-GitHub-Event`. A repeat
+	// has the same `X-GitHub-Delivery` and body.
 	WebhookPreset_WEBHOOK_PRESET_GITHUB WebhookPreset = 2
-	// Stripe.
+	// Stripe. The signature in `Stripe-Signature` covers the time and the body. The detail type is `$.type`. A repeat has
+	// the same `$.id`.
 	WebhookPreset_WEBHOOK_PRESET_STRIPE WebhookPreset = 3
-	// Slack.
+	// Slack. The signature in `X-Slack-Signature` covers the time and the body. The detail type is `$.event.type`,
+	// `$.type` or `$.command`. A repeat has the same `$.event_id`, or else the same body and time. The source answers
+	// Slack's URL challenge even while it is paused, and stores no event for it.
 	WebhookPreset_WEBHOOK_PRESET_SLACK WebhookPreset = 4
-	// Shopify.
+	// Shopify. The signature in `X-Shopify-Hmac-Sha256` covers only the body. The detail type is `X-Shopify-Topic`. A
+	// repeat has the same body, detail type and `X-Shopify-Event-Id`, or else `X-Shopify-Webhook-Id`. Several topics can
+	// have the same body, so a captured request counts as new under another topic, even with strict deduplication.
 	WebhookPreset_WEBHOOK_PRESET_SHOPIFY WebhookPreset = 5
 )
 
@@ -216,7 +224,8 @@ type WebhookSource struct {
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
 	// The sender. Without one, the fields from `signature_header` to `id_from` describe how it signs.
 	Preset WebhookPreset `protobuf:"varint,5,opt,name=preset,proto3,enum=bascule.v1.WebhookPreset" json:"preset,omitempty"`
-	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Empty means the preset's.
+	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Give up to 4 places, separated by
+	// commas. The first place that has a value counts. Empty means the preset's.
 	DetailTypeFrom string `protobuf:"bytes,6,opt,name=detail_type_from,json=detailTypeFrom,proto3" json:"detail_type_from,omitempty"`
 	// The detail type of a request that has none: at most 128 characters. Empty means `Webhook`.
 	DetailType string `protobuf:"bytes,7,opt,name=detail_type,json=detailType,proto3" json:"detail_type,omitempty"`
@@ -233,7 +242,7 @@ type WebhookSource struct {
 	// How long a repeat is recognized: from twice the tolerance to 86,400, which is also what 0 means.
 	DeduplicationSeconds uint32 `protobuf:"varint,13,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3" json:"deduplication_seconds,omitempty"`
 	// Only what is signed makes a request new. A captured request then cannot be sent again under another id, but real
-	// events with equal bodies are dropped. Needs feature level 3; below it, every source behaves like this.
+	// events with equal bodies are dropped.
 	StrictDeduplication bool `protobuf:"varint,30,opt,name=strict_deduplication,json=strictDeduplication,proto3" json:"strict_deduplication,omitempty"`
 	// The header that holds the signature. Required without a preset.
 	SignatureHeader string `protobuf:"bytes,20,opt,name=signature_header,json=signatureHeader,proto3" json:"signature_header,omitempty"`
@@ -515,36 +524,55 @@ type CreateWebhookSourceRequest struct {
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// At most 512 characters.
 	Description string `protobuf:"bytes,2,opt,name=description,proto3" json:"description,omitempty"`
-	// ARN of the bus that gets the events. It must be in the same account.
+	// ARN of the bus that gets the events. It must be in the same account. It cannot be the audit bus or a partner's bus.
+	// The bus cannot be deleted while the source uses it.
 	EventBusArn string `protobuf:"bytes,3,opt,name=event_bus_arn,json=eventBusArn,proto3" json:"event_bus_arn,omitempty"`
 	// The `source` of every event: 1 to 256 characters. It cannot start with `aws.` or `bascule.`.
 	Source string `protobuf:"bytes,4,opt,name=source,proto3" json:"source,omitempty"`
 	// The sender. Without one, the fields from `signature_header` to `id_from` describe how it signs.
 	Preset WebhookPreset `protobuf:"varint,5,opt,name=preset,proto3,enum=bascule.v1.WebhookPreset" json:"preset,omitempty"`
-	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Empty means the preset's.
+	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Give up to 4 places, separated by
+	// commas. The first place that has a value counts. Empty means the preset's.
 	DetailTypeFrom string `protobuf:"bytes,6,opt,name=detail_type_from,json=detailTypeFrom,proto3" json:"detail_type_from,omitempty"`
 	// The detail type of a request that has none: at most 128 characters. Empty means `Webhook`.
 	DetailType string `protobuf:"bytes,7,opt,name=detail_type,json=detailType,proto3" json:"detail_type,omitempty"`
-	// At most 20 header names, separated by commas. They are copied into `httpHeaders` in the detail.
+	// At most 20 header names, separated by commas. They are copied into `httpHeaders` in the detail. The names become
+	// lower case. Headers with the signature or with credentials cannot be copied. A body that has its own member
+	// `httpHeaders` is refused. No signature covers the copied headers.
 	CopiedHeaders string `protobuf:"bytes,8,opt,name=copied_headers,json=copiedHeaders,proto3" json:"copied_headers,omitempty"`
 	// A paused source answers verified requests with 503 and stores nothing.
 	Paused bool `protobuf:"varint,9,opt,name=paused,proto3" json:"paused,omitempty"`
-	// Verified requests per second on each node: at most 10,000; 0 means 100.
+	// Verified requests per second on each node: at most 10,000; 0 means 100. Repeats count too.
 	MaxRequestsPerSecond uint32 `protobuf:"varint,10,opt,name=max_requests_per_second,json=maxRequestsPerSecond,proto3" json:"max_requests_per_second,omitempty"`
 	// The largest body: at most 1,000,000, which is also what 0 means.
 	MaxBodyBytes uint32 `protobuf:"varint,11,opt,name=max_body_bytes,json=maxBodyBytes,proto3" json:"max_body_bytes,omitempty"`
 	// How far a signed timestamp may be from the node's clock: at most 900; 0 means 300.
 	ToleranceSeconds uint32 `protobuf:"varint,12,opt,name=tolerance_seconds,json=toleranceSeconds,proto3" json:"tolerance_seconds,omitempty"`
 	// How long a repeat is recognized: from twice the tolerance to 86,400, which is also what 0 means.
+	//
+	// A request that matched nothing is not remembered. Changing the source's bus forgets all requests. Each remembered
+	// id counts against the account's share and its stored bytes. Beyond that share, new requests get 429, so use a
+	// shorter period for busy sources.
 	DeduplicationSeconds uint32 `protobuf:"varint,13,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3" json:"deduplication_seconds,omitempty"`
 	// Only what is signed makes a request new. A captured request then cannot be sent again under another id, but real
-	// events with equal bodies are dropped. Needs feature level 3; below it, every source behaves like this.
+	// events with equal bodies are dropped.
+	//
+	// What counts as a repeat depends on the sender's id:
+	//
+	//   - If the id is in the body or in a signed header, a repeat has the same id.
+	//   - If the id is in an unsigned header, a repeat has the same id, body and detail type. Strict deduplication ignores
+	//     that id.
+	//   - If there is no id but a signed time, a repeat has the same body, detail type and time.
+	//   - If there is neither, every request is new. With strict deduplication, a repeat has the same body and detail type.
+	//
+	// After this setting changes, a repeat of an earlier request can be stored once more.
 	StrictDeduplication bool `protobuf:"varint,30,opt,name=strict_deduplication,json=strictDeduplication,proto3" json:"strict_deduplication,omitempty"`
 	// The header that holds the signature. Required without a preset.
 	SignatureHeader string `protobuf:"bytes,20,opt,name=signature_header,json=signatureHeader,proto3" json:"signature_header,omitempty"`
 	// The text before each signature, such as `sha256=`.
 	SignaturePrefix string `protobuf:"bytes,21,opt,name=signature_prefix,json=signaturePrefix,proto3" json:"signature_prefix,omitempty"`
-	// What separates several values in that header. Empty means that it has one value.
+	// What separates several values in that header. Empty means that it has one value. One valid signature among them is
+	// enough.
 	SignatureDelimiter string `protobuf:"bytes,22,opt,name=signature_delimiter,json=signatureDelimiter,proto3" json:"signature_delimiter,omitempty"`
 	// How a signature is written. The default is `HEX`.
 	SignatureEncoding WebhookEncoding `protobuf:"varint,23,opt,name=signature_encoding,json=signatureEncoding,proto3,enum=bascule.v1.WebhookEncoding" json:"signature_encoding,omitempty"`
@@ -553,13 +581,14 @@ type CreateWebhookSourceRequest struct {
 	// What is signed: text with `{id}` and `{timestamp}` at most once, ending in `{body}`. Empty means `{body}`.
 	SignedText string `protobuf:"bytes,25,opt,name=signed_text,json=signedText,proto3" json:"signed_text,omitempty"`
 	// The header with the time: seconds or milliseconds since 1970, or RFC 3339. Required if `signed_text` has
-	// `{timestamp}`.
+	// `{timestamp}`. Milliseconds work only if `signed_text` separates the time from the id and the body.
 	TimestampHeader string `protobuf:"bytes,26,opt,name=timestamp_header,json=timestampHeader,proto3" json:"timestamp_header,omitempty"`
 	// The text before the time, such as `t=`, if it shares the header of the signature.
 	TimestampPrefix string `protobuf:"bytes,27,opt,name=timestamp_prefix,json=timestampPrefix,proto3" json:"timestamp_prefix,omitempty"`
 	// How the secret is decoded into the key, after an optional `whsec_`. By default its text is the key.
 	SecretEncoding WebhookEncoding `protobuf:"varint,28,opt,name=secret_encoding,json=secretEncoding,proto3,enum=bascule.v1.WebhookEncoding" json:"secret_encoding,omitempty"`
-	// Where the sender's id for an event is: a header's name, or a JSON path. Empty means that it sends none.
+	// Where the sender's id for an event is: a header's name, or a JSON path. Empty means that it sends none. A header
+	// also supplies `{id}` in `signed_text`.
 	IdFrom string `protobuf:"bytes,29,opt,name=id_from,json=idFrom,proto3" json:"id_from,omitempty"`
 	// The secret that the sender signs with: a key of at least 16 bytes. If it is absent, one is generated. Required for
 	// Stripe, Slack and Shopify, which choose it themselves.
@@ -978,7 +1007,8 @@ type UpdateWebhookSourceRequest struct {
 	Source *string `protobuf:"bytes,4,opt,name=source,proto3,oneof" json:"source,omitempty"`
 	// The sender. Without one, the fields from `signature_header` to `id_from` describe how it signs.
 	Preset *WebhookPreset `protobuf:"varint,5,opt,name=preset,proto3,enum=bascule.v1.WebhookPreset,oneof" json:"preset,omitempty"`
-	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Empty means the preset's.
+	// Where the detail type is: a header's name, or a JSON path such as `$.type`. Give up to 4 places, separated by
+	// commas. The first place that has a value counts. Empty means the preset's.
 	DetailTypeFrom *string `protobuf:"bytes,6,opt,name=detail_type_from,json=detailTypeFrom,proto3,oneof" json:"detail_type_from,omitempty"`
 	// The detail type of a request that has none: at most 128 characters. Empty means `Webhook`.
 	DetailType *string `protobuf:"bytes,7,opt,name=detail_type,json=detailType,proto3,oneof" json:"detail_type,omitempty"`
@@ -995,7 +1025,7 @@ type UpdateWebhookSourceRequest struct {
 	// How long a repeat is recognized: from twice the tolerance to 86,400, which is also what 0 means.
 	DeduplicationSeconds *uint32 `protobuf:"varint,13,opt,name=deduplication_seconds,json=deduplicationSeconds,proto3,oneof" json:"deduplication_seconds,omitempty"`
 	// Only what is signed makes a request new. A captured request then cannot be sent again under another id, but real
-	// events with equal bodies are dropped. Needs feature level 3; below it, every source behaves like this.
+	// events with equal bodies are dropped.
 	StrictDeduplication *bool `protobuf:"varint,30,opt,name=strict_deduplication,json=strictDeduplication,proto3,oneof" json:"strict_deduplication,omitempty"`
 	// The header that holds the signature. Required without a preset.
 	SignatureHeader *string `protobuf:"bytes,20,opt,name=signature_header,json=signatureHeader,proto3,oneof" json:"signature_header,omitempty"`
@@ -1020,7 +1050,8 @@ type UpdateWebhookSourceRequest struct {
 	IdFrom *string `protobuf:"bytes,29,opt,name=id_from,json=idFrom,proto3,oneof" json:"id_from,omitempty"`
 	// A new secret.
 	Secret *Secret `protobuf:"bytes,16,opt,name=secret,proto3" json:"secret,omitempty"`
-	// With a new secret, how long the old one is still accepted: at most 604,800. Absent means 900, and 0 not at all.
+	// With a new secret, how long the old one is still accepted: at most 604,800. Absent means 900, and 0 not at all. The
+	// next rotation ends that period early. To end it without a rotation, give the current secret again with 0.
 	PreviousSecretSeconds *uint32 `protobuf:"varint,18,opt,name=previous_secret_seconds,json=previousSecretSeconds,proto3,oneof" json:"previous_secret_seconds,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

@@ -32,16 +32,35 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Manages webhook sources. Changes need feature level 2.
+// Manages webhook sources.
+//
+// A source accepts only POST, and answers other methods with 405. A reply with 200 has `eventId` and `repeat`, except
+// for Slack, where it is empty. For a repeat, `eventId` is the id of the first event. A refusal gives its reason in
+// `detail`.
+//
+// A body that is a JSON object becomes the event's detail unchanged. Other JSON becomes `{"data": BODY}`. A form whose
+// only field is `payload`, with JSON in it, is treated as that JSON. Any other form becomes an object of its fields, in
+// which a repeated field is an array. A form can have at most 1,000 fields. The event's `resources` holds the source's
+// ARN. The bus's validators and rate limit apply.
+//
+// The audit log records a verified request as a `PutEvents` call by a caller of the type `WebhookSource`. Other
+// requests are only counted, in summaries named `UnverifiedWebhook`.
 type WebhookSourcesClient interface {
-	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type.
+	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type. A permission
+	// that depends on `events:detail-type` is not enough, because the sender chooses the detail type.
 	CreateWebhookSource(ctx context.Context, in *CreateWebhookSourceRequest, opts ...grpc.CallOption) (*CreateWebhookSourceResponse, error)
 	// Returns a source without its secret.
 	DescribeWebhookSource(ctx context.Context, in *DescribeWebhookSourceRequest, opts ...grpc.CallOption) (*DescribeWebhookSourceResponse, error)
-	// Changes the fields that are present and leaves the others as they are. Unless it only pauses the source, it also
-	// needs `events:PutEvents`, as a creation does.
+	// Changes the fields that are present and leaves the others as they are. Also needs `events:PutEvents`, as a creation
+	// does, unless it only pauses the source or changes its description.
+	//
+	//   - A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
+	//   - To move the source to another bus, the caller must not be denied `events:PutEvents` or `bascule:TailEvents` on
+	//     the old bus. With the cluster setting `require_read_access`, the latter needs an `Allow`.
 	UpdateWebhookSource(ctx context.Context, in *UpdateWebhookSourceRequest, opts ...grpc.CallOption) (*UpdateWebhookSourceResponse, error)
 	// Deletes a source and its secrets.
+	//
+	// A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
 	DeleteWebhookSource(ctx context.Context, in *DeleteWebhookSourceRequest, opts ...grpc.CallOption) (*DeleteWebhookSourceResponse, error)
 	// Lists the account's sources in order of name.
 	ListWebhookSources(ctx context.Context, in *ListWebhookSourcesRequest, opts ...grpc.CallOption) (*ListWebhookSourcesResponse, error)
@@ -109,16 +128,35 @@ func (c *webhookSourcesClient) ListWebhookSources(ctx context.Context, in *ListW
 // All implementations must embed UnimplementedWebhookSourcesServer
 // for forward compatibility.
 //
-// Manages webhook sources. Changes need feature level 2.
+// Manages webhook sources.
+//
+// A source accepts only POST, and answers other methods with 405. A reply with 200 has `eventId` and `repeat`, except
+// for Slack, where it is empty. For a repeat, `eventId` is the id of the first event. A refusal gives its reason in
+// `detail`.
+//
+// A body that is a JSON object becomes the event's detail unchanged. Other JSON becomes `{"data": BODY}`. A form whose
+// only field is `payload`, with JSON in it, is treated as that JSON. Any other form becomes an object of its fields, in
+// which a repeated field is an array. A form can have at most 1,000 fields. The event's `resources` holds the source's
+// ARN. The bus's validators and rate limit apply.
+//
+// The audit log records a verified request as a `PutEvents` call by a caller of the type `WebhookSource`. Other
+// requests are only counted, in summaries named `UnverifiedWebhook`.
 type WebhookSourcesServer interface {
-	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type.
+	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type. A permission
+	// that depends on `events:detail-type` is not enough, because the sender chooses the detail type.
 	CreateWebhookSource(context.Context, *CreateWebhookSourceRequest) (*CreateWebhookSourceResponse, error)
 	// Returns a source without its secret.
 	DescribeWebhookSource(context.Context, *DescribeWebhookSourceRequest) (*DescribeWebhookSourceResponse, error)
-	// Changes the fields that are present and leaves the others as they are. Unless it only pauses the source, it also
-	// needs `events:PutEvents`, as a creation does.
+	// Changes the fields that are present and leaves the others as they are. Also needs `events:PutEvents`, as a creation
+	// does, unless it only pauses the source or changes its description.
+	//
+	//   - A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
+	//   - To move the source to another bus, the caller must not be denied `events:PutEvents` or `bascule:TailEvents` on
+	//     the old bus. With the cluster setting `require_read_access`, the latter needs an `Allow`.
 	UpdateWebhookSource(context.Context, *UpdateWebhookSourceRequest) (*UpdateWebhookSourceResponse, error)
 	// Deletes a source and its secrets.
+	//
+	// A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
 	DeleteWebhookSource(context.Context, *DeleteWebhookSourceRequest) (*DeleteWebhookSourceResponse, error)
 	// Lists the account's sources in order of name.
 	ListWebhookSources(context.Context, *ListWebhookSourcesRequest) (*ListWebhookSourcesResponse, error)

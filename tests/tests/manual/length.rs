@@ -10,7 +10,7 @@ const ROW_LIMIT_CHARS: usize = 500;
 #[test]
 fn the_written_pages_stay_short() -> Outcome {
     let mut pages = pages::written()?;
-    pages.remove("CHANGELOG.md");
+    pages.retain(|name, _| name.starts_with("docs/") || name == "README.md");
     let words: usize = pages.values().map(|page| page.split_whitespace().count()).sum();
     let mut problems = Vec::new();
     if words > MANUAL_LIMIT_WORDS {

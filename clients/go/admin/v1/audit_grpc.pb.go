@@ -29,12 +29,122 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Reads audit records. Both operations need `cloudtrail:LookupEvents`.
+// Reads audit records. Both calls need a majority of nodes.
+//
+// The record of a change, a stored put, a send, a receive or an acknowledgement is in the same Raft entry as its
+// effect. The record of a refusal, a management read or new credentials is on the serving node's disk before the
+// response. The record of an unmatched put or an empty receive is on that disk within a second.
+//
+// One call can have several records, all with the same `requestID`:
+//
+//   - Each Raft entry of the call has a record. The `eventIds` of a put include the entries that then failed or were
+//     repeats.
+//   - If the call or one of its entries fails, the serving node adds a record with the error. The error is `CANCELLED` if
+//     the client left first, and the change may then still take effect.
+//   - A call that creates an access key, a join token or temporary credentials gets a second record with their id.
+//   - A stream has a record when it opens, and another if it fails. `Subscribe` adds a record for each batch that it
+//     receives or settles.
+//   - An AWS request has a record for each gRPC call that it uses, and a record under its own name if that differs. The
+//     batch operations of SQS appear without `Batch`.
+//
+// Records expire up to a day after their retention ends. Nodes keep copies of each other's logs in the folder `copies`
+// of `audit.dir`, in different zones where possible. If a node with a copy leaves or is down for five minutes, another
+// node takes its place.
+//
+// The audit bus never gets allowed puts, sends, receives or acknowledgements. Refused reads match any enabled rule, and
+// archives get all reads. Records that had to wait are matched against the rules that exist when they are published. An
+// event's `account` is the record's `recipientAccountId`, or else the management account. `bascule event tail` shows
+// only the records that matched.
+//
+// Every replica publishes the record of a change to the audit bus. These copies become one event if they are published
+// within 24 hours.
+//
+// The permissions to read all accounts' records are also needed for the audit bus's rules, archives and dead letters,
+// but not to describe or list settings. A bus policy cannot grant them to another account. An event that a rule
+// forwards to the audit bus becomes a dead letter.
 type AuditClient interface {
-	// Returns matching records from all nodes, newest first, each once. Check `gaps` on every page.
+	// Returns matching records from all present and former nodes, newest first, each once. If the nodes' copies of a
+	// record differ, all copies are returned. Check `gaps` on every page. It lists the nodes that did not answer within 5
+	// seconds or have a damaged log, and removed nodes whose copies cannot be read.
+	//
+	// A record is below 64 KiB, and has these members:
+	//
+	//   - `eventID` and `eventTime`: the record's id, and when the serving node made it.
+	//   - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
+	//     `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
+	//   - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
+	//     and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
+	//   - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
+	//     or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
+	//   - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
+	//     response to a finding.
+	//   - `userIdentity.sessionContext`: a session's role, start and source identity.
+	//   - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
+	//   - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
+	//   - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
+	//     Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
+	//     hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
+	//   - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
+	//   - `errorCode`: the API's reason, also for calls to the AWS endpoint.
+	//   - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
+	//   - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
+	//
+	// Its `additionalEventData` has these members:
+	//
+	//   - `node`, `listener` and `timeMs`: where and when the call was served.
+	//   - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
+	//     `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
+	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
+	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
+	//     denial of each action are listed.
+	//   - `controlIndex`: the version of the configuration that authorized the call.
+	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
+	//   - `pending`: the record was written before the call took effect.
+	//   - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
+	//     none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
+	//   - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
+	//
+	// Conversion to AWS's terms also rewrites the message of a denial, and puts the resource's ARN, name or URL into
+	// `responseElements`. It adds no facts, so responses lack AWS's times, states and generated ids. A queue's URL has
+	// AWS's host name, and works on the AWS endpoint.
+	//
+	// If only some targets of a call fail, the record of the change has `failedEntryCount` 0, and a second record lists
+	// the failures. Malformed HTTP/1 requests and gRPC reflection appear only as summaries.
+	//
+	// For `SendMessage`, `entriesSha256` covers the message bodies, each after its length in 4 big-endian bytes. For
+	// `PutPartnerEvents`, it covers each entry's message to sign in the same way. Without a signature, that message
+	// begins with `.0.`.
+	//
+	// If a bus records full events, each entry has a `pending` record with `entryIndex` and `entry`. That record is
+	// written only to the serving node's data log. An entry over 24 KiB is split: join `entryPart` in the order of
+	// `part`, and parse the result.
+	//
+	// Traffic between regions has the listener `region`, and these operations:
+	//
+	//   - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
+	//     last second of these records. The caller is the forwarder's role, with the type `AWSService`.
+	//   - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
+	//     `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
+	//     `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
+	//     bus, and otherwise to the management account.
+	//   - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
+	//   - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
+	//     with the token's cluster id and CA fingerprint in `responseElements`.
+	//   - `UpdateRegionTrust`: the other region has a new CA.
+	//
+	// A transfer's parameters are `eventBusArn`, `ruleArn`, `entryCount` and `eventIds`. The receiver's ids include
+	// repeats, and events that match no rule. A refused transfer has `failedEntryCount` and `refusalCode` in
+	// `responseElements`. The refusals `NOT_ACCEPTED`, `PATTERN` and `DENIED` have the `errorCode` `ACCESS_DENIED`.
+	//
+	// Only the first refusal of each role, bus, address and error gets its own record. Repeats become one summary per
+	// node every ten minutes, and a restart loses the open count. The same applies to the failed handshakes of a region
+	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
+	//
+	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
 	LookupEvents(ctx context.Context, in *LookupEventsRequest, opts ...grpc.CallOption) (*LookupEventsResponse, error)
 	// Streams matching records from all nodes as they are written. The first response has no records, and means that the
-	// tail has started. A record can repeat if one replica is far behind another.
+	// tail has started. Each node is checked four times a second, and records are ordered only within a node. A record
+	// can repeat if one replica is more than 100,000 matching records behind another.
 	TailAuditRecords(ctx context.Context, in *TailAuditRecordsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TailAuditRecordsResponse], error)
 }
 
@@ -79,12 +189,122 @@ type Audit_TailAuditRecordsClient = grpc.ServerStreamingClient[TailAuditRecordsR
 // All implementations must embed UnimplementedAuditServer
 // for forward compatibility.
 //
-// Reads audit records. Both operations need `cloudtrail:LookupEvents`.
+// Reads audit records. Both calls need a majority of nodes.
+//
+// The record of a change, a stored put, a send, a receive or an acknowledgement is in the same Raft entry as its
+// effect. The record of a refusal, a management read or new credentials is on the serving node's disk before the
+// response. The record of an unmatched put or an empty receive is on that disk within a second.
+//
+// One call can have several records, all with the same `requestID`:
+//
+//   - Each Raft entry of the call has a record. The `eventIds` of a put include the entries that then failed or were
+//     repeats.
+//   - If the call or one of its entries fails, the serving node adds a record with the error. The error is `CANCELLED` if
+//     the client left first, and the change may then still take effect.
+//   - A call that creates an access key, a join token or temporary credentials gets a second record with their id.
+//   - A stream has a record when it opens, and another if it fails. `Subscribe` adds a record for each batch that it
+//     receives or settles.
+//   - An AWS request has a record for each gRPC call that it uses, and a record under its own name if that differs. The
+//     batch operations of SQS appear without `Batch`.
+//
+// Records expire up to a day after their retention ends. Nodes keep copies of each other's logs in the folder `copies`
+// of `audit.dir`, in different zones where possible. If a node with a copy leaves or is down for five minutes, another
+// node takes its place.
+//
+// The audit bus never gets allowed puts, sends, receives or acknowledgements. Refused reads match any enabled rule, and
+// archives get all reads. Records that had to wait are matched against the rules that exist when they are published. An
+// event's `account` is the record's `recipientAccountId`, or else the management account. `bascule event tail` shows
+// only the records that matched.
+//
+// Every replica publishes the record of a change to the audit bus. These copies become one event if they are published
+// within 24 hours.
+//
+// The permissions to read all accounts' records are also needed for the audit bus's rules, archives and dead letters,
+// but not to describe or list settings. A bus policy cannot grant them to another account. An event that a rule
+// forwards to the audit bus becomes a dead letter.
 type AuditServer interface {
-	// Returns matching records from all nodes, newest first, each once. Check `gaps` on every page.
+	// Returns matching records from all present and former nodes, newest first, each once. If the nodes' copies of a
+	// record differ, all copies are returned. Check `gaps` on every page. It lists the nodes that did not answer within 5
+	// seconds or have a damaged log, and removed nodes whose copies cannot be read.
+	//
+	// A record is below 64 KiB, and has these members:
+	//
+	//   - `eventID` and `eventTime`: the record's id, and when the serving node made it.
+	//   - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
+	//     `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
+	//   - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
+	//     and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
+	//   - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
+	//     or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
+	//   - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
+	//     response to a finding.
+	//   - `userIdentity.sessionContext`: a session's role, start and source identity.
+	//   - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
+	//   - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
+	//   - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
+	//     Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
+	//     hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
+	//   - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
+	//   - `errorCode`: the API's reason, also for calls to the AWS endpoint.
+	//   - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
+	//   - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
+	//
+	// Its `additionalEventData` has these members:
+	//
+	//   - `node`, `listener` and `timeMs`: where and when the call was served.
+	//   - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
+	//     `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
+	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
+	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
+	//     denial of each action are listed.
+	//   - `controlIndex`: the version of the configuration that authorized the call.
+	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
+	//   - `pending`: the record was written before the call took effect.
+	//   - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
+	//     none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
+	//   - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
+	//
+	// Conversion to AWS's terms also rewrites the message of a denial, and puts the resource's ARN, name or URL into
+	// `responseElements`. It adds no facts, so responses lack AWS's times, states and generated ids. A queue's URL has
+	// AWS's host name, and works on the AWS endpoint.
+	//
+	// If only some targets of a call fail, the record of the change has `failedEntryCount` 0, and a second record lists
+	// the failures. Malformed HTTP/1 requests and gRPC reflection appear only as summaries.
+	//
+	// For `SendMessage`, `entriesSha256` covers the message bodies, each after its length in 4 big-endian bytes. For
+	// `PutPartnerEvents`, it covers each entry's message to sign in the same way. Without a signature, that message
+	// begins with `.0.`.
+	//
+	// If a bus records full events, each entry has a `pending` record with `entryIndex` and `entry`. That record is
+	// written only to the serving node's data log. An entry over 24 KiB is split: join `entryPart` in the order of
+	// `part`, and parse the result.
+	//
+	// Traffic between regions has the listener `region`, and these operations:
+	//
+	//   - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
+	//     last second of these records. The caller is the forwarder's role, with the type `AWSService`.
+	//   - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
+	//     `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
+	//     `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
+	//     bus, and otherwise to the management account.
+	//   - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
+	//   - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
+	//     with the token's cluster id and CA fingerprint in `responseElements`.
+	//   - `UpdateRegionTrust`: the other region has a new CA.
+	//
+	// A transfer's parameters are `eventBusArn`, `ruleArn`, `entryCount` and `eventIds`. The receiver's ids include
+	// repeats, and events that match no rule. A refused transfer has `failedEntryCount` and `refusalCode` in
+	// `responseElements`. The refusals `NOT_ACCEPTED`, `PATTERN` and `DENIED` have the `errorCode` `ACCESS_DENIED`.
+	//
+	// Only the first refusal of each role, bus, address and error gets its own record. Repeats become one summary per
+	// node every ten minutes, and a restart loses the open count. The same applies to the failed handshakes of a region
+	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
+	//
+	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
 	LookupEvents(context.Context, *LookupEventsRequest) (*LookupEventsResponse, error)
 	// Streams matching records from all nodes as they are written. The first response has no records, and means that the
-	// tail has started. A record can repeat if one replica is far behind another.
+	// tail has started. Each node is checked four times a second, and records are ordered only within a node. A record
+	// can repeat if one replica is more than 100,000 matching records behind another.
 	TailAuditRecords(*TailAuditRecordsRequest, grpc.ServerStreamingServer[TailAuditRecordsResponse]) error
 	mustEmbedUnimplementedAuditServer()
 }

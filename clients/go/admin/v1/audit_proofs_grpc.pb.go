@@ -31,16 +31,84 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Exports the audit logs of all nodes, which hold the records of all accounts.
+// Exports the audit logs of all nodes, which hold the records of all accounts. Only the management account can use
+// these calls.
+//
+// The folder that `bascule audit export-tiles` writes has these files:
+//
+// - `manifest`, as `GetAuditManifest` describes it.
+// - `acknowledgements`, only if there are any.
+// - For each log, a folder such as `node-1/management` or `node-1/data`, with the files below.
+// - `checkpoint`: the log's signed size and root.
+// - `tile/0/000`, `tile/1/000` and so on: 256 hashes each. A partial tile such as `tile/0/001.p/17` has 17 hashes.
+// - `tile/entries/000` and so on: bundles of 256 records.
+//
+// Each log's folder follows C2SP tlog-tiles (`c2sp.org/tlog-tiles`), with the hashes of RFC 6962. An entry is a
+// record's JSON, and records are numbered from zero. Only the partial tiles of the checkpoint's size exist. Full tiles
+// and bundles that cover only expired records are left out. In the oldest bundle, expired records are empty entries.
+//
+// Checkpoints follow `c2sp.org/tlog-checkpoint`, without extension lines. Checkpoints, the manifest and the
+// acknowledgements are signed notes (`c2sp.org/signed-note`) with Ed25519. All base64 must be canonical.
+//
+// A verifier first checks the manifest, and then each log's checkpoint. A finding in either ends that check. The
+// verifier then checks the tiles from the root down, and compares the entries with the hashes in the valid tiles. Last,
+// it computes the roots at the sizes of the anchor and of earlier heads. `tests/audit/verify.py` in the source is a
+// small independent verifier.
+//
+// Some findings have a second cause. `old-head` is also reported if the sizes in a checkpoint and the manifest differ.
+// `prefix-dropped` is also reported if records newer than `--earlier` have already expired. `inserted` can also mean a
+// stray file in a node's folder. `missing-log` can also mean that only `--earlier` lists the log.
+//
+// A `gap` is also reported if a node was lost in a recovery, or if its whole log had to be fetched again from a copy.
+// After an `anchor-mismatch`, every export shows that finding until the node has been replaced and its log has expired.
 type AuditProofsClient interface {
-	// Returns the keys that verify manifests and checkpoints.
+	// Returns the keys that verify manifests and checkpoints. Each key is one line, `bascule/CLUSTER+ID+KEY`. The first
+	// part is the key's name, and `ID` is its id as 8 hexadecimal digits. `KEY` is the byte 1 and the 32 bytes of the
+	// key, in base64.
+	//
+	// Every note has a signature for each of the two keys. The first key is derived from the first line of `keys.root`,
+	// so it outlasts rotations, node changes and restores. The second key is derived from the active root key.
 	GetAuditPublicKey(ctx context.Context, in *GetAuditPublicKeyRequest, opts ...grpc.CallOption) (*GetAuditPublicKeyResponse, error)
-	// Asks every node for the heads of its logs, and signs them together with their anchors.
+	// Asks every node for the size and root of its logs, and signs them together with their anchors. The logs of removed
+	// nodes come from their copies. The manifest's text has these lines:
+	//
+	//   - `bascule audit manifest v1`
+	//   - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
+	//     restore or a recovery increases the incarnation.
+	//   - The time, in milliseconds since 1970.
+	//   - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
+	//
+	// The fields of a log's line are:
+	//
+	//   - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
+	//     plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
+	//     manifests.
+	//   - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
+	//     has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
+	//   - `FIRST`: the number of expired records.
+	//   - `SIZE` and `ROOT`: as in the checkpoint.
+	//   - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
+	//     `FIRST`. An anchor never moves back.
+	//   - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
+	//
+	// A present log is followed by one `unavailable` line of the same name for each gap. In that line, `FIRST` is the
+	// record after the gap, and `SIZE` is one more. Both are 0 if the log's end is unknown.
+	//
+	// The text of `acknowledgements` starts with `bascule audit acknowledgements v1`, followed by the manifest's second
+	// and third line. It then has one line for each loss: `FINDING LOG[:LAST] MILLISECONDS-SINCE-1970 CALLER-ARN REASON`.
 	GetAuditManifest(ctx context.Context, in *GetAuditManifestRequest, opts ...grpc.CallOption) (*GetAuditManifestResponse, error)
 	// Returns consecutive records of one log, exactly as they were hashed.
+	//
+	// If a node does not answer, a file is damaged or records expire meanwhile, `bascule audit export-tiles` writes the
+	// rest and exits with 1. If a log's newest file is damaged and no copy repairs it, that whole log cannot be verified.
+	// This lasts until the node restarts or starts the next file.
 	ReadAuditLog(ctx context.Context, in *ReadAuditLogRequest, opts ...grpc.CallOption) (*ReadAuditLogResponse, error)
 	// Records who has looked into a loss of audit records, when, and what they found. The loss must be in the current
-	// manifest, and stays there. An acknowledgement cannot be changed or deleted. Needs feature level 3.
+	// manifest, and stays there. You can acknowledge a missing log only while all nodes are up. An acknowledgement cannot
+	// be changed or deleted.
+	//
+	// A log that has become shorter than its anchor gets no new anchor until it has grown past the old anchor. Anchors
+	// cannot reveal a second loss in that time.
 	AcknowledgeAuditLoss(ctx context.Context, in *AcknowledgeAuditLossRequest, opts ...grpc.CallOption) (*AcknowledgeAuditLossResponse, error)
 }
 
@@ -96,16 +164,84 @@ func (c *auditProofsClient) AcknowledgeAuditLoss(ctx context.Context, in *Acknow
 // All implementations must embed UnimplementedAuditProofsServer
 // for forward compatibility.
 //
-// Exports the audit logs of all nodes, which hold the records of all accounts.
+// Exports the audit logs of all nodes, which hold the records of all accounts. Only the management account can use
+// these calls.
+//
+// The folder that `bascule audit export-tiles` writes has these files:
+//
+// - `manifest`, as `GetAuditManifest` describes it.
+// - `acknowledgements`, only if there are any.
+// - For each log, a folder such as `node-1/management` or `node-1/data`, with the files below.
+// - `checkpoint`: the log's signed size and root.
+// - `tile/0/000`, `tile/1/000` and so on: 256 hashes each. A partial tile such as `tile/0/001.p/17` has 17 hashes.
+// - `tile/entries/000` and so on: bundles of 256 records.
+//
+// Each log's folder follows C2SP tlog-tiles (`c2sp.org/tlog-tiles`), with the hashes of RFC 6962. An entry is a
+// record's JSON, and records are numbered from zero. Only the partial tiles of the checkpoint's size exist. Full tiles
+// and bundles that cover only expired records are left out. In the oldest bundle, expired records are empty entries.
+//
+// Checkpoints follow `c2sp.org/tlog-checkpoint`, without extension lines. Checkpoints, the manifest and the
+// acknowledgements are signed notes (`c2sp.org/signed-note`) with Ed25519. All base64 must be canonical.
+//
+// A verifier first checks the manifest, and then each log's checkpoint. A finding in either ends that check. The
+// verifier then checks the tiles from the root down, and compares the entries with the hashes in the valid tiles. Last,
+// it computes the roots at the sizes of the anchor and of earlier heads. `tests/audit/verify.py` in the source is a
+// small independent verifier.
+//
+// Some findings have a second cause. `old-head` is also reported if the sizes in a checkpoint and the manifest differ.
+// `prefix-dropped` is also reported if records newer than `--earlier` have already expired. `inserted` can also mean a
+// stray file in a node's folder. `missing-log` can also mean that only `--earlier` lists the log.
+//
+// A `gap` is also reported if a node was lost in a recovery, or if its whole log had to be fetched again from a copy.
+// After an `anchor-mismatch`, every export shows that finding until the node has been replaced and its log has expired.
 type AuditProofsServer interface {
-	// Returns the keys that verify manifests and checkpoints.
+	// Returns the keys that verify manifests and checkpoints. Each key is one line, `bascule/CLUSTER+ID+KEY`. The first
+	// part is the key's name, and `ID` is its id as 8 hexadecimal digits. `KEY` is the byte 1 and the 32 bytes of the
+	// key, in base64.
+	//
+	// Every note has a signature for each of the two keys. The first key is derived from the first line of `keys.root`,
+	// so it outlasts rotations, node changes and restores. The second key is derived from the active root key.
 	GetAuditPublicKey(context.Context, *GetAuditPublicKeyRequest) (*GetAuditPublicKeyResponse, error)
-	// Asks every node for the heads of its logs, and signs them together with their anchors.
+	// Asks every node for the size and root of its logs, and signs them together with their anchors. The logs of removed
+	// nodes come from their copies. The manifest's text has these lines:
+	//
+	//   - `bascule audit manifest v1`
+	//   - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
+	//     restore or a recovery increases the incarnation.
+	//   - The time, in milliseconds since 1970.
+	//   - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
+	//
+	// The fields of a log's line are:
+	//
+	//   - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
+	//     plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
+	//     manifests.
+	//   - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
+	//     has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
+	//   - `FIRST`: the number of expired records.
+	//   - `SIZE` and `ROOT`: as in the checkpoint.
+	//   - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
+	//     `FIRST`. An anchor never moves back.
+	//   - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
+	//
+	// A present log is followed by one `unavailable` line of the same name for each gap. In that line, `FIRST` is the
+	// record after the gap, and `SIZE` is one more. Both are 0 if the log's end is unknown.
+	//
+	// The text of `acknowledgements` starts with `bascule audit acknowledgements v1`, followed by the manifest's second
+	// and third line. It then has one line for each loss: `FINDING LOG[:LAST] MILLISECONDS-SINCE-1970 CALLER-ARN REASON`.
 	GetAuditManifest(context.Context, *GetAuditManifestRequest) (*GetAuditManifestResponse, error)
 	// Returns consecutive records of one log, exactly as they were hashed.
+	//
+	// If a node does not answer, a file is damaged or records expire meanwhile, `bascule audit export-tiles` writes the
+	// rest and exits with 1. If a log's newest file is damaged and no copy repairs it, that whole log cannot be verified.
+	// This lasts until the node restarts or starts the next file.
 	ReadAuditLog(context.Context, *ReadAuditLogRequest) (*ReadAuditLogResponse, error)
 	// Records who has looked into a loss of audit records, when, and what they found. The loss must be in the current
-	// manifest, and stays there. An acknowledgement cannot be changed or deleted. Needs feature level 3.
+	// manifest, and stays there. You can acknowledge a missing log only while all nodes are up. An acknowledgement cannot
+	// be changed or deleted.
+	//
+	// A log that has become shorter than its anchor gets no new anchor until it has grown past the old anchor. Anchors
+	// cannot reveal a second loss in that time.
 	AcknowledgeAuditLoss(context.Context, *AcknowledgeAuditLossRequest) (*AcknowledgeAuditLossResponse, error)
 	mustEmbedUnimplementedAuditProofsServer()
 }

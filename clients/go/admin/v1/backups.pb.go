@@ -47,7 +47,8 @@ type Backup struct {
 	Region string `protobuf:"bytes,9,opt,name=region,proto3" json:"region,omitempty"`
 	// The cluster's `node.account`.
 	Account string `protobuf:"bytes,10,opt,name=account,proto3" json:"account,omitempty"`
-	// The id of the recovery key that also opens the backup, if the node had one.
+	// The id of the recovery key that also opens the backup. It is absent if the serving node lacks
+	// `keys.recovery_public_key`, so scripts should check it.
 	RecoveryKeyId *string `protobuf:"bytes,11,opt,name=recovery_key_id,json=recoveryKeyId,proto3,oneof" json:"recovery_key_id,omitempty"`
 	// The groups that had no leader, so that acknowledged writes may be missing. Only an emergency backup has any.
 	IncompleteGroups []*IncompleteGroup `protobuf:"bytes,20,rep,name=incomplete_groups,json=incompleteGroups,proto3" json:"incomplete_groups,omitempty"`
@@ -186,7 +187,7 @@ type BackupContents struct {
 	QueueMessages uint64 `protobuf:"varint,6,opt,name=queue_messages,json=queueMessages,proto3" json:"queue_messages,omitempty"`
 	// Dead letters of buses.
 	DeadLetters uint64 `protobuf:"varint,7,opt,name=dead_letters,json=deadLetters,proto3" json:"dead_letters,omitempty"`
-	// Events in archives.
+	// Events in archives and log groups.
 	ArchivedEvents uint64 `protobuf:"varint,8,opt,name=archived_events,json=archivedEvents,proto3" json:"archived_events,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -279,6 +280,10 @@ func (x *BackupContents) GetArchivedEvents() uint64 {
 }
 
 // The result of creating, verifying or restoring a backup.
+//
+// A restore disables customer-managed keys that were scheduled for deletion instead of deleting them, because the
+// original cluster may still use them. If a sender repeats a webhook that the original cluster received, the restored
+// cluster stores it as a new event.
 type BackupReport struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The backup.
@@ -295,7 +300,7 @@ type BackupReport struct {
 	ContextFile string `protobuf:"bytes,5,opt,name=context_file,json=contextFile,proto3" json:"context_file,omitempty"`
 	// The number of audit segments in the backup.
 	AuditSegments uint64 `protobuf:"varint,12,opt,name=audit_segments,json=auditSegments,proto3" json:"audit_segments,omitempty"`
-	// The audit records that the backup lacks, or may lack.
+	// The audit records that the backup lacks, or may lack. For a scheduled backup, only verifying lists them.
 	AuditGaps []string `protobuf:"bytes,13,rep,name=audit_gaps,json=auditGaps,proto3" json:"audit_gaps,omitempty"`
 	// After verifying or restoring: the file or URL that was read.
 	File          string `protobuf:"bytes,14,opt,name=file,proto3" json:"file,omitempty"`

@@ -31,13 +31,29 @@ const (
 //
 // Creates backups. Available only to the management account.
 type BackupsClient interface {
-	// Streams a backup file with the data of all accounts at one instant after the call began. The file is encrypted, and
-	// cannot be read without the root key. Every group needs a leader. A node creates one backup at a time. Fails with
-	// FEATURE_NOT_READY below feature level 1.
+	// Streams a backup file with the data of all accounts at one instant after the call began. Every group needs a
+	// leader. Any node can serve the call, and creates one backup at a time.
+	//
+	// The file is encrypted with AES-256-GCM under its own key, which the root key wraps. Only its description is
+	// readable without the root key or the recovery key. So the permission for this call reveals counts, but no data. It
+	// also lets its holder delay writes, which wait for up to 2 seconds while the node fixes the instant. If a leader
+	// changes meanwhile, the node tries again, up to eight times.
+	//
+	// The file includes both audit logs of every present and former node, which can add `audit.data_max_mib` for each
+	// node. For a node that does not answer, the backup takes another node's copy.
+	//
+	// The stream fails if a node that it still has to read from restarts, or if the stream outlasts
+	// `limits.connection_age_ms`. Until a group has been read, its leader cannot free the disk space of deleted rows.
+	//
+	// To notice missed backups, alert when `bascule_backup_last_success_timestamp_seconds` is too old on every node.
 	CreateBackup(ctx context.Context, in *CreateBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CreateBackupResponse], error)
-	// Like CreateBackup, but works without a majority. A group that has no leader is copied from this node's replica, and
-	// is listed in `incomplete_groups`. Without a majority, the policies that this node has stored decide on the call,
-	// although they may be out of date.
+	// Like CreateBackup, but works without a majority. A group that has no leader is copied from this node's replica,
+	// including log entries that are not known to be committed. Such a group is listed in `incomplete_groups`. The groups
+	// are then not from one instant, and acknowledged writes may be missing.
+	//
+	// Without a majority, the policies and revocations that this node has stored decide on the call, although they may be
+	// out of date. Grant this action only to those who may also recover the cluster. The call is audited. An emergency
+	// backup does not count for `bascule_backup_last_success_timestamp_seconds`.
 	CreateEmergencyBackup(ctx context.Context, in *CreateEmergencyBackupRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[CreateEmergencyBackupResponse], error)
 }
 
@@ -93,13 +109,29 @@ type Backups_CreateEmergencyBackupClient = grpc.ServerStreamingClient[CreateEmer
 //
 // Creates backups. Available only to the management account.
 type BackupsServer interface {
-	// Streams a backup file with the data of all accounts at one instant after the call began. The file is encrypted, and
-	// cannot be read without the root key. Every group needs a leader. A node creates one backup at a time. Fails with
-	// FEATURE_NOT_READY below feature level 1.
+	// Streams a backup file with the data of all accounts at one instant after the call began. Every group needs a
+	// leader. Any node can serve the call, and creates one backup at a time.
+	//
+	// The file is encrypted with AES-256-GCM under its own key, which the root key wraps. Only its description is
+	// readable without the root key or the recovery key. So the permission for this call reveals counts, but no data. It
+	// also lets its holder delay writes, which wait for up to 2 seconds while the node fixes the instant. If a leader
+	// changes meanwhile, the node tries again, up to eight times.
+	//
+	// The file includes both audit logs of every present and former node, which can add `audit.data_max_mib` for each
+	// node. For a node that does not answer, the backup takes another node's copy.
+	//
+	// The stream fails if a node that it still has to read from restarts, or if the stream outlasts
+	// `limits.connection_age_ms`. Until a group has been read, its leader cannot free the disk space of deleted rows.
+	//
+	// To notice missed backups, alert when `bascule_backup_last_success_timestamp_seconds` is too old on every node.
 	CreateBackup(*CreateBackupRequest, grpc.ServerStreamingServer[CreateBackupResponse]) error
-	// Like CreateBackup, but works without a majority. A group that has no leader is copied from this node's replica, and
-	// is listed in `incomplete_groups`. Without a majority, the policies that this node has stored decide on the call,
-	// although they may be out of date.
+	// Like CreateBackup, but works without a majority. A group that has no leader is copied from this node's replica,
+	// including log entries that are not known to be committed. Such a group is listed in `incomplete_groups`. The groups
+	// are then not from one instant, and acknowledged writes may be missing.
+	//
+	// Without a majority, the policies and revocations that this node has stored decide on the call, although they may be
+	// out of date. Grant this action only to those who may also recover the cluster. The call is audited. An emergency
+	// backup does not count for `bascule_backup_last_success_timestamp_seconds`.
 	CreateEmergencyBackup(*CreateEmergencyBackupRequest, grpc.ServerStreamingServer[CreateEmergencyBackupResponse]) error
 	mustEmbedUnimplementedBackupsServer()
 }

@@ -33,8 +33,7 @@ const (
 type CertificatesClient interface {
 	// Permanently revokes a certificate issued by the cluster CA. Within seconds, every node rejects it and closes
 	// connections that use it. A node that is down does so before it serves calls again. Certificates from other CAs are
-	// revoked through their revocation lists (`tls.crls`). Fails with FEATURE_NOT_READY while the cluster has nodes of an
-	// older build.
+	// revoked through their revocation lists (`tls.crls`).
 	RevokeCertificate(ctx context.Context, in *RevokeCertificateRequest, opts ...grpc.CallOption) (*RevokeCertificateResponse, error)
 	// Lists revoked certificates in order of serial number.
 	ListRevokedCertificates(ctx context.Context, in *ListRevokedCertificatesRequest, opts ...grpc.CallOption) (*ListRevokedCertificatesResponse, error)
@@ -76,8 +75,7 @@ func (c *certificatesClient) ListRevokedCertificates(ctx context.Context, in *Li
 type CertificatesServer interface {
 	// Permanently revokes a certificate issued by the cluster CA. Within seconds, every node rejects it and closes
 	// connections that use it. A node that is down does so before it serves calls again. Certificates from other CAs are
-	// revoked through their revocation lists (`tls.crls`). Fails with FEATURE_NOT_READY while the cluster has nodes of an
-	// older build.
+	// revoked through their revocation lists (`tls.crls`).
 	RevokeCertificate(context.Context, *RevokeCertificateRequest) (*RevokeCertificateResponse, error)
 	// Lists revoked certificates in order of serial number.
 	ListRevokedCertificates(context.Context, *ListRevokedCertificatesRequest) (*ListRevokedCertificatesResponse, error)

@@ -716,7 +716,8 @@ type NodeSight struct {
 	LedGroupCount uint32 `protobuf:"varint,5,opt,name=led_group_count,json=ledGroupCount,proto3" json:"led_group_count,omitempty"`
 	// How many groups it has a replica of.
 	GroupCount uint32 `protobuf:"varint,6,opt,name=group_count,json=groupCount,proto3" json:"group_count,omitempty"`
-	// Whether the node is ready, as its `/readyz` says. Absent if it cannot be reached, or its build does not report this.
+	// Whether the node is ready, as its `/readyz` says. Absent if it cannot be reached, or its build does not report
+	// this.
 	Ready *bool `protobuf:"varint,8,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
 	// Why it is not ready. Set only if `ready` is false.
 	NotReadyReason *string `protobuf:"bytes,9,opt,name=not_ready_reason,json=notReadyReason,proto3,oneof" json:"not_ready_reason,omitempty"`
@@ -1503,6 +1504,21 @@ func (x *DescribeClusterResponse) GetBackups() *ScheduledBackups {
 }
 
 // The state of the backups that the cluster makes by itself.
+//
+// The control group's leader makes these backups, and needs a majority in every group. A new leader starts an
+// unfinished backup again. The nodes read all their data for each backup, but only changed parts are uploaded.
+// A failed backup is tried again after five minutes. `bascule cluster status` also reports a problem if the node's
+// recovery key does not open the last backup. If the cluster misses the time of a backup, it makes that backup later.
+//
+// A backup is verified when the leader has read back and decrypted each part that it wrote, and has found all older
+// parts in a listing with their sizes. Each older part must also have been read within a week. A damaged part is
+// written again.
+//
+// After a backup, the leader keeps the newest `backup.keep` complete backups. It deletes older backups of the same
+// series and the parts that only they list, and touches no other file.
+//
+// A backup is an index, `TIME-CLUSTER-SERIES.backup`, that lists encrypted parts of about 512 KiB. The index holds each
+// part's key, and can have up to 256 MiB.
 type ScheduledBackups struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The responding node's `backup.location`.
@@ -1630,6 +1646,10 @@ type NodeStorage struct {
 	// The scrub has checked every file since this time. Absent until it has done so once after the node's start.
 	ScrubTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=scrub_time,json=scrubTime,proto3" json:"scrub_time,omitempty"`
 	// Whether the node has set its replicas aside and is fetching them from the other nodes.
+	//
+	// If only the scrub found the damage, the node keeps serving until enough other nodes are undamaged. The node deletes
+	// its old files a day after the repair, or sooner if the disk is nearly full. While an archive is missing events, the
+	// node keeps the old files, because they may contain those events.
 	Repairing bool `protobuf:"varint,4,opt,name=repairing,proto3" json:"repairing,omitempty"`
 	// How many repairs the node has begun.
 	RepairCount uint32 `protobuf:"varint,5,opt,name=repair_count,json=repairCount,proto3" json:"repair_count,omitempty"`
@@ -3273,7 +3293,7 @@ type RemoveNodeRequest struct {
 	// Its id.
 	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	// Allows the removal even if only two nodes remain. Each group then has one voter, so an event is acknowledged once
-	// it is on one disk. Needs feature level 3.
+	// it is on one disk. While both nodes run, the second one can be removed too.
 	WithoutRedundancy bool `protobuf:"varint,2,opt,name=without_redundancy,json=withoutRedundancy,proto3" json:"without_redundancy,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

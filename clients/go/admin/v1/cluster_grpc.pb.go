@@ -48,7 +48,7 @@ type ClusterClient interface {
 	DescribeCluster(ctx context.Context, in *DescribeClusterRequest, opts ...grpc.CallOption) (*DescribeClusterResponse, error)
 	// Returns the settings that are stored for the whole cluster.
 	DescribeClusterSettings(ctx context.Context, in *DescribeClusterSettingsRequest, opts ...grpc.CallOption) (*DescribeClusterSettingsResponse, error)
-	// Changes the settings present in the request. Needs feature level 3.
+	// Changes the settings present in the request.
 	UpdateClusterSettings(ctx context.Context, in *UpdateClusterSettingsRequest, opts ...grpc.CallOption) (*UpdateClusterSettingsResponse, error)
 	// Lists nodes in order of id.
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
@@ -61,14 +61,30 @@ type ClusterClient interface {
 	// Deletes a join token. A node that already joined with it is not affected.
 	DeleteJoinToken(ctx context.Context, in *DeleteJoinTokenRequest, opts ...grpc.CallOption) (*DeleteJoinTokenResponse, error)
 	// Moves all leadership off a node, which keeps its replicas. Fails with INVALID_STATE if no other node is active.
+	//
+	// If two nodes are drained at the same moment, only the drain that was stored first becomes safe to stop.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 	// Lets a drained node lead again.
+	//
+	// A returning node catches up from the log, or from a snapshot if it missed more than 1 GiB of a group's log. It
+	// becomes a leader only after it has applied the log.
 	ResumeNode(ctx context.Context, in *ResumeNodeRequest, opts ...grpc.CallOption) (*ResumeNodeResponse, error)
 	// Permanently removes a node. Its replicas are moved to other nodes first, one at a time, and its id is never reused.
 	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three, unless `without_redundancy` is
 	// set.
+	//
+	// The node then refuses calls, hands over its audit logs, and exits with code 78, also at every later start. A node
+	// that has not answered for ten seconds is removed without the hand-over. The cluster waits for a node that does
+	// answer, and the control group's leader logs why every minute. To go on without such a node, stop it.
+	//
+	// After the removal, the cluster rotates its root key and CA, and later the key of role tokens. A removed node that
+	// missed its removal exits when it reaches the cluster, unless the old keys have been retired by then.
 	RemoveNode(ctx context.Context, in *RemoveNodeRequest, opts ...grpc.CallOption) (*RemoveNodeResponse, error)
 	// Reports whether a node can be stopped now without any group losing its majority or its leader, and if not, why.
+	//
+	// Only replicas that store new entries count towards a majority. Another node counts as stopped if it is down, not
+	// ready, being removed, or drained and not yet resumed. A node counts as up only if it sends a heartbeat during the
+	// check, which takes up to two seconds.
 	CanStopNode(ctx context.Context, in *CanStopNodeRequest, opts ...grpc.CallOption) (*CanStopNodeResponse, error)
 	// Raises the feature level to the highest that all nodes support, instead of waiting a day for the automatic raise.
 	// Afterwards, nodes with an older build cannot start. Fails with INVALID_STATE if a node runs an older build or does
@@ -78,8 +94,8 @@ type ClusterClient interface {
 	HoldUpgrade(ctx context.Context, in *HoldUpgradeRequest, opts ...grpc.CallOption) (*HoldUpgradeResponse, error)
 	// Lets the feature level rise automatically again.
 	ResumeUpgrade(ctx context.Context, in *ResumeUpgradeRequest, opts ...grpc.CallOption) (*ResumeUpgradeResponse, error)
-	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest feature
-	// level.
+	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest
+	// feature level.
 	ListUpgradeChanges(ctx context.Context, in *ListUpgradeChangesRequest, opts ...grpc.CallOption) (*ListUpgradeChangesResponse, error)
 }
 
@@ -251,7 +267,7 @@ type ClusterServer interface {
 	DescribeCluster(context.Context, *DescribeClusterRequest) (*DescribeClusterResponse, error)
 	// Returns the settings that are stored for the whole cluster.
 	DescribeClusterSettings(context.Context, *DescribeClusterSettingsRequest) (*DescribeClusterSettingsResponse, error)
-	// Changes the settings present in the request. Needs feature level 3.
+	// Changes the settings present in the request.
 	UpdateClusterSettings(context.Context, *UpdateClusterSettingsRequest) (*UpdateClusterSettingsResponse, error)
 	// Lists nodes in order of id.
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
@@ -264,14 +280,30 @@ type ClusterServer interface {
 	// Deletes a join token. A node that already joined with it is not affected.
 	DeleteJoinToken(context.Context, *DeleteJoinTokenRequest) (*DeleteJoinTokenResponse, error)
 	// Moves all leadership off a node, which keeps its replicas. Fails with INVALID_STATE if no other node is active.
+	//
+	// If two nodes are drained at the same moment, only the drain that was stored first becomes safe to stop.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	// Lets a drained node lead again.
+	//
+	// A returning node catches up from the log, or from a snapshot if it missed more than 1 GiB of a group's log. It
+	// becomes a leader only after it has applied the log.
 	ResumeNode(context.Context, *ResumeNodeRequest) (*ResumeNodeResponse, error)
 	// Permanently removes a node. Its replicas are moved to other nodes first, one at a time, and its id is never reused.
 	// Fails with INVALID_STATE if a cluster of three or more nodes would drop below three, unless `without_redundancy` is
 	// set.
+	//
+	// The node then refuses calls, hands over its audit logs, and exits with code 78, also at every later start. A node
+	// that has not answered for ten seconds is removed without the hand-over. The cluster waits for a node that does
+	// answer, and the control group's leader logs why every minute. To go on without such a node, stop it.
+	//
+	// After the removal, the cluster rotates its root key and CA, and later the key of role tokens. A removed node that
+	// missed its removal exits when it reaches the cluster, unless the old keys have been retired by then.
 	RemoveNode(context.Context, *RemoveNodeRequest) (*RemoveNodeResponse, error)
 	// Reports whether a node can be stopped now without any group losing its majority or its leader, and if not, why.
+	//
+	// Only replicas that store new entries count towards a majority. Another node counts as stopped if it is down, not
+	// ready, being removed, or drained and not yet resumed. A node counts as up only if it sends a heartbeat during the
+	// check, which takes up to two seconds.
 	CanStopNode(context.Context, *CanStopNodeRequest) (*CanStopNodeResponse, error)
 	// Raises the feature level to the highest that all nodes support, instead of waiting a day for the automatic raise.
 	// Afterwards, nodes with an older build cannot start. Fails with INVALID_STATE if a node runs an older build or does
@@ -281,8 +313,8 @@ type ClusterServer interface {
 	HoldUpgrade(context.Context, *HoldUpgradeRequest) (*HoldUpgradeResponse, error)
 	// Lets the feature level rise automatically again.
 	ResumeUpgrade(context.Context, *ResumeUpgradeRequest) (*ResumeUpgradeResponse, error)
-	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest feature
-	// level.
+	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest
+	// feature level.
 	ListUpgradeChanges(context.Context, *ListUpgradeChangesRequest) (*ListUpgradeChangesResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }

@@ -29,10 +29,71 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Gives a browser access to the console of the responding node.
+//
+// The audit log records the console's calls with the listener `console`, and a logout as `ConsoleLogout`. A node that
+// continues a session from its cookie records a `ConsoleLogin` with the parameter `continued`. The browser must reach
+// that node under the same host name, and must confirm an open form again.
+//
+// A login with OpenID Connect always uses PKCE. Its session lasts as long as the role allows, up to eight hours, and is
+// named after the claim `email`, or else `sub`. The login fails if it needs claims from the provider's UserInfo
+// endpoint and that request fails.
 type ConsoleClient interface {
-	// Returns a link that works once, within five minutes. The browser then acts as the caller for up to eight hours, but
-	// only while the caller's certificate and role session are valid. Fails with INVALID_STATE if the responding node has
-	// no `listen.console`.
+	// Returns a link that works once, within five minutes, and only on the responding node. The browser then acts as the
+	// caller for up to eight hours, but only while the caller's certificate and role session are valid. Retiring the
+	// cluster's old keys also ends the session. Fails with INVALID_STATE if the responding node has no `listen.console`.
+	//
+	// The console's pages need these permissions:
+	//
+	//   - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
+	//     `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	//   - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
+	//     also needs `events:TestEventPattern` and the actions of the page Events.
+	//   - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	//   - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
+	//   - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
+	//   - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
+	//     `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	//   - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
+	//     `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	//   - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
+	//     and `events:ListConnections`.
+	//   - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
+	//   - Archives: `events:ListArchives` and `events:ListReplays`.
+	//   - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
+	//   - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
+	//   - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
+	//   - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
+	//   - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
+	//   - Audit log: `cloudtrail:LookupEvents`.
+	//   - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	//
+	// The console can make these changes:
+	//
+	//   - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
+	//   - Buses: put a test event.
+	//   - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
+	//     page can create a target's missing queue, or let its role deliver.
+	//   - Events: resend to a target, redrive, put again, and release from quarantine.
+	//   - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
+	//   - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	//   - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	//   - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
+	//   - Webhook sources: create, edit, pause, resume, replace the secret and delete.
+	//   - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
+	//   - Quotas: set an account's quotas, and the quotas on the numbers of resources.
+	//   - Replays: start, pause, resume and cancel.
+	//   - The cluster: drain and resume a node, pause and resume a link, and enable a key.
+	//
+	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
+	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its
+	// ARN.
+	//
+	// A peek receives up to 10 messages and returns them. The receive is not counted, but a message that has already used
+	// up its receives moves to the dead-letter queue. If the node fails before it returns the messages, they count as
+	// received and stay hidden for 30 seconds.
+	//
+	// The overview computes the number of stuck schedule runs from the account's backlog, less the backlogs of its buses.
+	// The number can be wrong while those backlogs change, and is missing with more than 20 buses.
 	CreateConsoleLink(ctx context.Context, in *CreateConsoleLinkRequest, opts ...grpc.CallOption) (*CreateConsoleLinkResponse, error)
 }
 
@@ -59,10 +120,71 @@ func (c *consoleClient) CreateConsoleLink(ctx context.Context, in *CreateConsole
 // for forward compatibility.
 //
 // Gives a browser access to the console of the responding node.
+//
+// The audit log records the console's calls with the listener `console`, and a logout as `ConsoleLogout`. A node that
+// continues a session from its cookie records a `ConsoleLogin` with the parameter `continued`. The browser must reach
+// that node under the same host name, and must confirm an open form again.
+//
+// A login with OpenID Connect always uses PKCE. Its session lasts as long as the role allows, up to eight hours, and is
+// named after the claim `email`, or else `sub`. The login fails if it needs claims from the provider's UserInfo
+// endpoint and that request fails.
 type ConsoleServer interface {
-	// Returns a link that works once, within five minutes. The browser then acts as the caller for up to eight hours, but
-	// only while the caller's certificate and role session are valid. Fails with INVALID_STATE if the responding node has
-	// no `listen.console`.
+	// Returns a link that works once, within five minutes, and only on the responding node. The browser then acts as the
+	// caller for up to eight hours, but only while the caller's certificate and role session are valid. Retiring the
+	// cluster's old keys also ends the session. Fails with INVALID_STATE if the responding node has no `listen.console`.
+	//
+	// The console's pages need these permissions:
+	//
+	//   - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
+	//     `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	//   - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
+	//     also needs `events:TestEventPattern` and the actions of the page Events.
+	//   - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	//   - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
+	//   - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
+	//   - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
+	//     `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	//   - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
+	//     `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	//   - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
+	//     and `events:ListConnections`.
+	//   - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
+	//   - Archives: `events:ListArchives` and `events:ListReplays`.
+	//   - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
+	//   - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
+	//   - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
+	//   - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
+	//   - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
+	//   - Audit log: `cloudtrail:LookupEvents`.
+	//   - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	//
+	// The console can make these changes:
+	//
+	//   - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
+	//   - Buses: put a test event.
+	//   - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
+	//     page can create a target's missing queue, or let its role deliver.
+	//   - Events: resend to a target, redrive, put again, and release from quarantine.
+	//   - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
+	//   - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	//   - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	//   - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
+	//   - Webhook sources: create, edit, pause, resume, replace the secret and delete.
+	//   - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
+	//   - Quotas: set an account's quotas, and the quotas on the numbers of resources.
+	//   - Replays: start, pause, resume and cancel.
+	//   - The cluster: drain and resume a node, pause and resume a link, and enable a key.
+	//
+	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
+	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its
+	// ARN.
+	//
+	// A peek receives up to 10 messages and returns them. The receive is not counted, but a message that has already used
+	// up its receives moves to the dead-letter queue. If the node fails before it returns the messages, they count as
+	// received and stay hidden for 30 seconds.
+	//
+	// The overview computes the number of stuck schedule runs from the account's backlog, less the backlogs of its buses.
+	// The number can be wrong while those backlogs change, and is missing with more than 20 buses.
 	CreateConsoleLink(context.Context, *CreateConsoleLinkRequest) (*CreateConsoleLinkResponse, error)
 	mustEmbedUnimplementedConsoleServer()
 }

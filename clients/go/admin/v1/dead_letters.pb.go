@@ -517,7 +517,7 @@ type RedriveDeadLettersResponse struct {
 	// What is invalid in the first of them.
 	InvalidMessage string `protobuf:"bytes,6,opt,name=invalid_message,json=invalidMessage,proto3" json:"invalid_message,omitempty"`
 	// In the last response: up to 100 dead-letter queues of the targets, if the caller may receive from them. This call
-	// has not examined them; RedriveDeadLetterQueue does. Empty below feature level 3.
+	// has not examined them; RedriveDeadLetterQueue does.
 	DeadLetterQueueArns []string `protobuf:"bytes,7,rep,name=dead_letter_queue_arns,json=deadLetterQueueArns,proto3" json:"dead_letter_queue_arns,omitempty"`
 	// Dead letters and quarantined events that stay because the caller may not send them.
 	DeniedCount uint32 `protobuf:"varint,8,opt,name=denied_count,json=deniedCount,proto3" json:"denied_count,omitempty"`
@@ -754,7 +754,8 @@ type RedriveDeadLetterQueueResponse struct {
 	RedrivenCount uint32 `protobuf:"varint,1,opt,name=redriven_count,json=redrivenCount,proto3" json:"redriven_count,omitempty"`
 	// Dead letters that stay because their target no longer exists.
 	MissingTargetCount uint32 `protobuf:"varint,2,opt,name=missing_target_count,json=missingTargetCount,proto3" json:"missing_target_count,omitempty"`
-	// Dead letters that stay because they cannot be decrypted.
+	// Dead letters that stay because their bus's key is disabled, unavailable or destroyed. Restore the key and repeat
+	// the call, or delete the messages.
 	UndecryptableCount uint32 `protobuf:"varint,3,opt,name=undecryptable_count,json=undecryptableCount,proto3" json:"undecryptable_count,omitempty"`
 	// Continues the redrive. Empty when all messages were examined.
 	NextToken string `protobuf:"bytes,4,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`

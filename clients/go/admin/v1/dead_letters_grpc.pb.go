@@ -34,17 +34,36 @@ const (
 // Reads events that could not be delivered and whose target has no dead-letter queue of its own, and events that a
 // validator has quarantined.
 type DeadLettersClient interface {
-	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14 days.
-	// One call examines a limited number, so with a filter a page can be empty although more follow.
+	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14
+	// days. One call examines a limited number, so with a filter a page can be empty although more follow. To let a
+	// caller list dead letters only without their events, add the condition `"Bool": {"bascule:OmitEvent": "true"}` to
+	// the policy.
 	ListDeadLetters(ctx context.Context, in *ListDeadLettersRequest, opts ...grpc.CallOption) (*ListDeadLettersResponse, error)
-	// Turns dead letters back into pending deliveries, each only for the target that failed, with a fresh retry policy. One call
-	// examines a limited number: repeat it until `next_token` is empty. Needs feature level 1. A quarantined event is
-	// validated again, and then matched like a new event.
+	// Turns dead letters back into pending deliveries, each only for the target that failed, with a fresh retry policy.
+	// One call examines a limited number: repeat it until `next_token` is empty. A quarantined event is validated again,
+	// and then matched like a new event.
+	//
+	// The delivery uses the target's current settings. Its id, the header `webhook-id`, stays the same, unless the event
+	// came from another bus or goes to a fallback target.
+	//
+	//   - A `Deny` of `events:PutEvents` or `bascule:ListDeadLetters` on the bus refuses the call. Without an `Allow` of
+	//     `bascule:ListDeadLetters`, a `Deny` of `bascule:TailEvents` refuses the call too.
+	//   - A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs
+	//     for its target.
+	//   - A release from quarantine can reach every enabled rule, so the caller must not be denied any of their targets.
 	RedriveDeadLetters(ctx context.Context, in *RedriveDeadLettersRequest, opts ...grpc.CallOption) (*RedriveDeadLettersResponse, error)
-	// Does the same for the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step
-	// that makes it pending. All other messages stay untouched. Needs feature level 3.
+	// Redrives the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step that
+	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller
+	// needs:
+	//
+	//   - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
+	//   - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
+	//   - `kms:Decrypt` on the keys of the queue and the bus.
+	//   - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
+	//     caller must not be denied any event there.
 	RedriveDeadLetterQueue(ctx context.Context, in *RedriveDeadLetterQueueRequest, opts ...grpc.CallOption) (*RedriveDeadLetterQueueResponse, error)
-	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is empty.
+	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is
+	// empty.
 	PurgeDeadLetters(ctx context.Context, in *PurgeDeadLettersRequest, opts ...grpc.CallOption) (*PurgeDeadLettersResponse, error)
 }
 
@@ -103,17 +122,36 @@ func (c *deadLettersClient) PurgeDeadLetters(ctx context.Context, in *PurgeDeadL
 // Reads events that could not be delivered and whose target has no dead-letter queue of its own, and events that a
 // validator has quarantined.
 type DeadLettersServer interface {
-	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14 days.
-	// One call examines a limited number, so with a filter a page can be empty although more follow.
+	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14
+	// days. One call examines a limited number, so with a filter a page can be empty although more follow. To let a
+	// caller list dead letters only without their events, add the condition `"Bool": {"bascule:OmitEvent": "true"}` to
+	// the policy.
 	ListDeadLetters(context.Context, *ListDeadLettersRequest) (*ListDeadLettersResponse, error)
-	// Turns dead letters back into pending deliveries, each only for the target that failed, with a fresh retry policy. One call
-	// examines a limited number: repeat it until `next_token` is empty. Needs feature level 1. A quarantined event is
-	// validated again, and then matched like a new event.
+	// Turns dead letters back into pending deliveries, each only for the target that failed, with a fresh retry policy.
+	// One call examines a limited number: repeat it until `next_token` is empty. A quarantined event is validated again,
+	// and then matched like a new event.
+	//
+	// The delivery uses the target's current settings. Its id, the header `webhook-id`, stays the same, unless the event
+	// came from another bus or goes to a fallback target.
+	//
+	//   - A `Deny` of `events:PutEvents` or `bascule:ListDeadLetters` on the bus refuses the call. Without an `Allow` of
+	//     `bascule:ListDeadLetters`, a `Deny` of `bascule:TailEvents` refuses the call too.
+	//   - A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs
+	//     for its target.
+	//   - A release from quarantine can reach every enabled rule, so the caller must not be denied any of their targets.
 	RedriveDeadLetters(context.Context, *RedriveDeadLettersRequest) (*RedriveDeadLettersResponse, error)
-	// Does the same for the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step
-	// that makes it pending. All other messages stay untouched. Needs feature level 3.
+	// Redrives the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step that
+	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller
+	// needs:
+	//
+	//   - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
+	//   - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
+	//   - `kms:Decrypt` on the keys of the queue and the bus.
+	//   - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
+	//     caller must not be denied any event there.
 	RedriveDeadLetterQueue(context.Context, *RedriveDeadLetterQueueRequest) (*RedriveDeadLetterQueueResponse, error)
-	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is empty.
+	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is
+	// empty.
 	PurgeDeadLetters(context.Context, *PurgeDeadLettersRequest) (*PurgeDeadLettersResponse, error)
 	mustEmbedUnimplementedDeadLettersServer()
 }

@@ -162,7 +162,7 @@ func (x *DescribeDeliveryRequest) GetTargetId() string {
 // The counts.
 type DescribeDeliveryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// One per target, at most 5, in order of id.
+	// One per target, in order of id.
 	Targets       []*TargetDelivery `protobuf:"bytes,1,rep,name=targets,proto3" json:"targets,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -234,7 +234,8 @@ type TargetDelivery struct {
 	PendingIsLowerBound bool `protobuf:"varint,15,opt,name=pending_is_lower_bound,json=pendingIsLowerBound,proto3" json:"pending_is_lower_bound,omitempty"`
 	// Age of the oldest pending event, in seconds; 0 when none is pending.
 	OldestPendingAgeSeconds uint64 `protobuf:"varint,9,opt,name=oldest_pending_age_seconds,json=oldestPendingAgeSeconds,proto3" json:"oldest_pending_age_seconds,omitempty"`
-	// Error code of the newest failed attempt, such as `TIMEOUT`. It stays after the target recovers. Empty if none is known.
+	// Error code of the newest failed attempt, such as `TIMEOUT`. It stays after the target recovers. Empty if none is
+	// known.
 	LastErrorCode string `protobuf:"bytes,12,opt,name=last_error_code,json=lastErrorCode,proto3" json:"last_error_code,omitempty"`
 	// Error message of that attempt, at most 1,024 characters. It is not kept across restarts or leader changes.
 	// What may quote an event reads `[withheld]`, unless the caller may use `bascule:GetEvent` on the bus.

@@ -30,11 +30,36 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Reports the delivery outcomes of the events that a rule matched.
+//
+// When deliveries fail, each shard group applies these rules to each target:
+//
+//   - Every new event gets its first attempt. Retries that keep failing have lower priority, and leave half of the
+//     target's calls and rate limit free.
+//   - After 32 failed retries, four retries start per second. Each new event allows one more retry, and each successful
+//     retry allows ten more.
+//   - If ten first attempts in a row fail slowly, the newest events take turns with the oldest events. A slow failure
+//     times out, takes 100 ms or more, asks for a pause, or happens under a rate limit. The newest events keep their turn
+//     while they succeed. The normal order returns when an oldest event succeeds.
+//   - After ten failed attempts in a row, Bascule checks the target without an event. If the check fails in the same way,
+//     the circuit breaker opens, and all events wait.
+//   - While the breaker is open, Bascule repeats the check every five seconds. It also sends single events, at intervals
+//     that grow from a second to a minute. A successful check or event closes the breaker.
+//   - If the target asks for a pause, as with 429 and `Retry-After`, that event waits. All events wait only if ten first
+//     attempts in a row have failed and no HTTP parameter comes from the event. That wait lasts at most five seconds.
+//   - A forwarder's breaker opens after one failed transfer. Bascule then tries again every one to two seconds.
+//
+// Attempts that time out occupy the target's concurrent calls. A burst of such events can therefore delay the newest
+// events, until ten attempts have timed out and a call is free. Events in the middle of the burst wait longest.
 type DeliveriesClient interface {
-	// Counts the outcomes for each target of a rule. Every event that was acknowledged and matched is in exactly one count.
+	// Counts the outcomes for each target of a rule. Every event that was acknowledged and matched is in exactly one
+	// count.
 	DescribeDelivery(ctx context.Context, in *DescribeDeliveryRequest, opts ...grpc.CallOption) (*DescribeDeliveryResponse, error)
 	// Lists what the targets in AWS of a bus's rules would have received. Only the emulator records this; any other node
 	// refuses the call. Needs `bascule:TailEvents` on the bus.
+	//
+	// The emulator keeps the latest deliveries in memory, until a reset or a restart. Runs of schedules are not listed
+	// here. The path `/_bascule/recorded` of the emulator's AWS endpoint lists them too, for all accounts and buses, and
+	// needs no signature.
 	ListRecordedDeliveries(ctx context.Context, in *ListRecordedDeliveriesRequest, opts ...grpc.CallOption) (*ListRecordedDeliveriesResponse, error)
 }
 
@@ -71,11 +96,36 @@ func (c *deliveriesClient) ListRecordedDeliveries(ctx context.Context, in *ListR
 // for forward compatibility.
 //
 // Reports the delivery outcomes of the events that a rule matched.
+//
+// When deliveries fail, each shard group applies these rules to each target:
+//
+//   - Every new event gets its first attempt. Retries that keep failing have lower priority, and leave half of the
+//     target's calls and rate limit free.
+//   - After 32 failed retries, four retries start per second. Each new event allows one more retry, and each successful
+//     retry allows ten more.
+//   - If ten first attempts in a row fail slowly, the newest events take turns with the oldest events. A slow failure
+//     times out, takes 100 ms or more, asks for a pause, or happens under a rate limit. The newest events keep their turn
+//     while they succeed. The normal order returns when an oldest event succeeds.
+//   - After ten failed attempts in a row, Bascule checks the target without an event. If the check fails in the same way,
+//     the circuit breaker opens, and all events wait.
+//   - While the breaker is open, Bascule repeats the check every five seconds. It also sends single events, at intervals
+//     that grow from a second to a minute. A successful check or event closes the breaker.
+//   - If the target asks for a pause, as with 429 and `Retry-After`, that event waits. All events wait only if ten first
+//     attempts in a row have failed and no HTTP parameter comes from the event. That wait lasts at most five seconds.
+//   - A forwarder's breaker opens after one failed transfer. Bascule then tries again every one to two seconds.
+//
+// Attempts that time out occupy the target's concurrent calls. A burst of such events can therefore delay the newest
+// events, until ten attempts have timed out and a call is free. Events in the middle of the burst wait longest.
 type DeliveriesServer interface {
-	// Counts the outcomes for each target of a rule. Every event that was acknowledged and matched is in exactly one count.
+	// Counts the outcomes for each target of a rule. Every event that was acknowledged and matched is in exactly one
+	// count.
 	DescribeDelivery(context.Context, *DescribeDeliveryRequest) (*DescribeDeliveryResponse, error)
 	// Lists what the targets in AWS of a bus's rules would have received. Only the emulator records this; any other node
 	// refuses the call. Needs `bascule:TailEvents` on the bus.
+	//
+	// The emulator keeps the latest deliveries in memory, until a reset or a restart. Runs of schedules are not listed
+	// here. The path `/_bascule/recorded` of the emulator's AWS endpoint lists them too, for all accounts and buses, and
+	// needs no signature.
 	ListRecordedDeliveries(context.Context, *ListRecordedDeliveriesRequest) (*ListRecordedDeliveriesResponse, error)
 	mustEmbedUnimplementedDeliveriesServer()
 }

@@ -27,19 +27,19 @@ const (
 // Quota values, each 1 to 1,000,000 unless noted. The defaults match EventBridge.
 type QuotaValues struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Buses per account, including the default bus.
+	// Buses per account, including the default bus. The default is 100.
 	EventBusesPerAccount uint32 `protobuf:"varint,1,opt,name=event_buses_per_account,json=eventBusesPerAccount,proto3" json:"event_buses_per_account,omitempty"`
-	// Rules per bus.
+	// Rules per bus. The default is 300.
 	RulesPerEventBus uint32 `protobuf:"varint,2,opt,name=rules_per_event_bus,json=rulesPerEventBus,proto3" json:"rules_per_event_bus,omitempty"`
-	// Targets per rule, at most 100.
+	// Targets per rule, at most 100. The default is 5.
 	TargetsPerRule uint32 `protobuf:"varint,3,opt,name=targets_per_rule,json=targetsPerRule,proto3" json:"targets_per_rule,omitempty"`
-	// Connections per account.
+	// Connections per account. The default is 3,000.
 	ConnectionsPerAccount uint32 `protobuf:"varint,4,opt,name=connections_per_account,json=connectionsPerAccount,proto3" json:"connections_per_account,omitempty"`
-	// API destinations per account.
+	// API destinations per account. The same number separately limits service destinations. The default is 3,000.
 	ApiDestinationsPerAccount uint32 `protobuf:"varint,5,opt,name=api_destinations_per_account,json=apiDestinationsPerAccount,proto3" json:"api_destinations_per_account,omitempty"`
-	// Built-in queues per account.
+	// Built-in queues per account. The default is 10,000.
 	QueuesPerAccount uint32 `protobuf:"varint,6,opt,name=queues_per_account,json=queuesPerAccount,proto3" json:"queues_per_account,omitempty"`
-	// Characters per event pattern, at most 4,096.
+	// Characters per event pattern, at most 4,096. The default is 2,048.
 	EventPatternCharacters uint32 `protobuf:"varint,7,opt,name=event_pattern_characters,json=eventPatternCharacters,proto3" json:"event_pattern_characters,omitempty"`
 	unknownFields          protoimpl.UnknownFields
 	sizeCache              protoimpl.SizeCache
@@ -236,7 +236,7 @@ type UpdateQuotasRequest struct {
 	TargetsPerRule *uint32 `protobuf:"varint,3,opt,name=targets_per_rule,json=targetsPerRule,proto3,oneof" json:"targets_per_rule,omitempty"`
 	// Connections per account.
 	ConnectionsPerAccount *uint32 `protobuf:"varint,4,opt,name=connections_per_account,json=connectionsPerAccount,proto3,oneof" json:"connections_per_account,omitempty"`
-	// API destinations per account.
+	// API destinations per account. The same number separately limits service destinations.
 	ApiDestinationsPerAccount *uint32 `protobuf:"varint,5,opt,name=api_destinations_per_account,json=apiDestinationsPerAccount,proto3,oneof" json:"api_destinations_per_account,omitempty"`
 	// Built-in queues per account.
 	QueuesPerAccount *uint32 `protobuf:"varint,6,opt,name=queues_per_account,json=queuesPerAccount,proto3,oneof" json:"queues_per_account,omitempty"`
@@ -458,9 +458,13 @@ type UpdateAccountQuotasRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The account: twelve digits.
 	AccountId string `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
-	// The bytes that it may store, counted for one replica.
+	// The bytes that the account may store, counted for one replica. Each log event adds 128 bytes. Each id that is kept
+	// to recognize a repeat also adds 128 bytes, for up to a day. The events of schedules, alarms, findings and the audit
+	// bus have such ids too.
 	StoredBytes *uint64 `protobuf:"varint,2,opt,name=stored_bytes,json=storedBytes,proto3,oneof" json:"stored_bytes,omitempty"`
-	// The events and messages that it may put per second, at most 10,000,000.
+	// The events and messages that the account may put per second, at most 10,000,000. A call of PutLogEvents counts as
+	// one. A second's worth, plus one call, can arrive at once. Further calls fail as a whole. When traffic begins on
+	// several nodes, each node can accept the whole rate for about two seconds.
 	EventsPerSecond *uint32 `protobuf:"varint,3,opt,name=events_per_second,json=eventsPerSecond,proto3,oneof" json:"events_per_second,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

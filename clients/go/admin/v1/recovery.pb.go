@@ -30,13 +30,13 @@ type ReplicaKind int32
 const (
 	// Invalid.
 	ReplicaKind_REPLICA_KIND_UNSPECIFIED ReplicaKind = 0
-	// A replica that votes.
+	// A replica that votes. It usually lacks only the last moments, but more if the node was down or cut off.
 	ReplicaKind_REPLICA_KIND_VOTER ReplicaKind = 1
 	// A replica that does not vote, and may still have been catching up.
 	ReplicaKind_REPLICA_KIND_LEARNER ReplicaKind = 2
 	// What remains of a replica after the group was assigned to other nodes.
 	ReplicaKind_REPLICA_KIND_FORMER ReplicaKind = 3
-	// Nothing.
+	// The node has nothing of the group. After a recovery, the group starts empty.
 	ReplicaKind_REPLICA_KIND_NONE ReplicaKind = 4
 )
 
@@ -86,6 +86,9 @@ func (ReplicaKind) EnumDescriptor() ([]byte, []int) {
 }
 
 // A group of which only one node's data is available.
+//
+// `bascule cluster recover` reports these groups. A recovery adds two `RecoverCluster` records to the audit log, with
+// the Unix user id of whoever ran the command.
 type IncompleteGroup struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The group's id; 0 is the control group.
@@ -99,7 +102,7 @@ type IncompleteGroup struct {
 	// When the last write that the node has was made.
 	LastWriteTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_write_time,json=lastWriteTime,proto3" json:"last_write_time,omitempty"`
 	// The log entries that the node has stored, but does not know to be committed. They are kept, because their writes
-	// may have been acknowledged.
+	// may have been acknowledged. So a call that ended with OUTCOME_UNKNOWN may take effect.
 	UnconfirmedEntries uint64 `protobuf:"varint,6,opt,name=unconfirmed_entries,json=unconfirmedEntries,proto3" json:"unconfirmed_entries,omitempty"`
 	// The other nodes that have a replica, as far as this node knows.
 	OtherNodeIds []uint64 `protobuf:"varint,7,rep,packed,name=other_node_ids,json=otherNodeIds,proto3" json:"other_node_ids,omitempty"`

@@ -90,7 +90,8 @@ const (
 	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_UNSPECIFIED RoleTokenAlgorithm = 0
 	// ECDSA on P-256, like a cluster's first key.
 	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_ES256 RoleTokenAlgorithm = 1
-	// RSA with 2,048 bits. It needs feature level 3.
+	// RSA with 2,048 bits. It signs more slowly than ES256. The verifiers of all accounts must accept it before you
+	// change to it.
 	RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_RS256 RoleTokenAlgorithm = 2
 )
 

@@ -29,13 +29,47 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Publishes and replaces the keys that sign role tokens. Both calls fail with FEATURE_NOT_READY below feature level 2,
-// and with INVALID_STATE if the responding node has no `delivery.token_issuer`.
+// Publishes and replaces the keys that sign role tokens. Both calls fail with INVALID_STATE if the responding node has
+// no `delivery.token_issuer`. Without that setting, deliveries that need a token fail and are retried. `basculed dev`
+// uses the address of its admin listener as the issuer.
 type RoleTokensClient interface {
 	// Returns the issuer, its public keys, and the documents that verifiers download.
+	//
+	// Each node also serves the documents on `listen.admin`. If the issuer's URL has a path, a reverse proxy must remove
+	// that path. A node that has lost contact with the majority answers 503 for the keys.
+	//
+	// A token has these claims:
+	//
+	//   - `iss` is `delivery.token_issuer`.
+	//   - `sub` is the role's ARN.
+	//   - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
+	//   - `aud` is the connection's audience.
+	//   - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
+	//   - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
+	//     replays. gRPC services and brokers may see the same token for a minute.
+	//   - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
+	//
+	// No call returns a token. A target gets a token only if `events.amazonaws.com` may assume its role, and the role may
+	// invoke the target. After a change of the role or of policies, nodes drop the tokens, AWS sessions and broker logins
+	// that they hold. Tokens that were already sent stay valid until they expire.
+	//
+	// A policy of the role, or a service control policy, can deny `sts:GetWebIdentityToken`. It can test the audience
+	// with `sts:IdentityTokenAudience`. No `Allow` is needed.
+	//
+	// A token for the audience `sts.amazonaws.com` goes only to AWS's own STS, so no target can replay its token at AWS.
+	// Other connections cannot have this audience.
+	//
+	// For a compatible server, such as another Bascule cluster, the default audience is the connection's endpoint. The
+	// cluster's own STS accepts role tokens only if you register the issuer and an audience as an OIDC provider.
 	DescribeRoleTokenIssuer(ctx context.Context, in *DescribeRoleTokenIssuerRequest, opts ...grpc.CallOption) (*DescribeRoleTokenIssuerResponse, error)
 	// Publishes a new key, which signs after a delay. It replaces a key that has not begun to sign. Available only to the
 	// management account. Fails with LIMIT_EXCEEDED beyond 10 published keys.
+	//
+	// The old key stays published for ten minutes after its last token. Removing a node also adds a key, which signs
+	// after a day. Retiring the cluster's old keys withdraws every key that has a successor under a later root key.
+	//
+	// The cluster creates its first key when a token is needed. Private keys are encrypted with the root key, and leave
+	// the cluster only in backups. A restore and a rotation of the root key keep them.
 	RotateRoleTokenKey(ctx context.Context, in *RotateRoleTokenKeyRequest, opts ...grpc.CallOption) (*RotateRoleTokenKeyResponse, error)
 }
 
@@ -71,13 +105,47 @@ func (c *roleTokensClient) RotateRoleTokenKey(ctx context.Context, in *RotateRol
 // All implementations must embed UnimplementedRoleTokensServer
 // for forward compatibility.
 //
-// Publishes and replaces the keys that sign role tokens. Both calls fail with FEATURE_NOT_READY below feature level 2,
-// and with INVALID_STATE if the responding node has no `delivery.token_issuer`.
+// Publishes and replaces the keys that sign role tokens. Both calls fail with INVALID_STATE if the responding node has
+// no `delivery.token_issuer`. Without that setting, deliveries that need a token fail and are retried. `basculed dev`
+// uses the address of its admin listener as the issuer.
 type RoleTokensServer interface {
 	// Returns the issuer, its public keys, and the documents that verifiers download.
+	//
+	// Each node also serves the documents on `listen.admin`. If the issuer's URL has a path, a reverse proxy must remove
+	// that path. A node that has lost contact with the majority answers 503 for the keys.
+	//
+	// A token has these claims:
+	//
+	//   - `iss` is `delivery.token_issuer`.
+	//   - `sub` is the role's ARN.
+	//   - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
+	//   - `aud` is the connection's audience.
+	//   - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
+	//   - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
+	//     replays. gRPC services and brokers may see the same token for a minute.
+	//   - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
+	//
+	// No call returns a token. A target gets a token only if `events.amazonaws.com` may assume its role, and the role may
+	// invoke the target. After a change of the role or of policies, nodes drop the tokens, AWS sessions and broker logins
+	// that they hold. Tokens that were already sent stay valid until they expire.
+	//
+	// A policy of the role, or a service control policy, can deny `sts:GetWebIdentityToken`. It can test the audience
+	// with `sts:IdentityTokenAudience`. No `Allow` is needed.
+	//
+	// A token for the audience `sts.amazonaws.com` goes only to AWS's own STS, so no target can replay its token at AWS.
+	// Other connections cannot have this audience.
+	//
+	// For a compatible server, such as another Bascule cluster, the default audience is the connection's endpoint. The
+	// cluster's own STS accepts role tokens only if you register the issuer and an audience as an OIDC provider.
 	DescribeRoleTokenIssuer(context.Context, *DescribeRoleTokenIssuerRequest) (*DescribeRoleTokenIssuerResponse, error)
 	// Publishes a new key, which signs after a delay. It replaces a key that has not begun to sign. Available only to the
 	// management account. Fails with LIMIT_EXCEEDED beyond 10 published keys.
+	//
+	// The old key stays published for ten minutes after its last token. Removing a node also adds a key, which signs
+	// after a day. Retiring the cluster's old keys withdraws every key that has a successor under a later root key.
+	//
+	// The cluster creates its first key when a token is needed. Private keys are encrypted with the root key, and leave
+	// the cluster only in backups. A restore and a rotation of the root key keep them.
 	RotateRoleTokenKey(context.Context, *RotateRoleTokenKeyRequest) (*RotateRoleTokenKeyResponse, error)
 	mustEmbedUnimplementedRoleTokensServer()
 }

@@ -33,7 +33,7 @@ const (
 	RotationStep_ROTATION_STEP_UNSPECIFIED RotationStep = 0
 	// Nodes store the new CA and begin to trust it.
 	RotationStep_ROTATION_STEP_DISTRIBUTE_AUTHORITY RotationStep = 1
-	// Nodes replace their certificates and the keys of those.
+	// Nodes replace their certificates and the certificates' keys.
 	RotationStep_ROTATION_STEP_ISSUE_CERTIFICATES RotationStep = 2
 	// Nodes replace their connections to each other.
 	RotationStep_ROTATION_STEP_RECONNECT RotationStep = 3
@@ -109,11 +109,15 @@ func (RotationStep) EnumDescriptor() ([]byte, []int) {
 // What to rotate. At least one must be set.
 type StartRotationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The root key, the keys for rows, sessions and handles, and all data keys.
+	// The root key, the keys for rows, logs, sessions, receipt handles and page tokens, and all data keys.
+	//
+	// The rotation waits only a minute for a key provider that is down; `bascule_data_keys_due` counts the data keys that
+	// are left. The data keys of a disabled customer-managed key are replaced just after that key is enabled.
 	RootKey bool `protobuf:"varint,1,opt,name=root_key,json=rootKey,proto3" json:"root_key,omitempty"`
-	// The cluster CA, and with it the node certificates.
+	// The cluster CA, and with it the node certificates. `operator.pem` is replaced on nodes that have its key in
+	// `tls.folder`.
 	Authority bool `protobuf:"varint,2,opt,name=authority,proto3" json:"authority,omitempty"`
-	// The certificates that nodes present to peers and clients.
+	// The certificates that nodes present to peers and clients, with their keys. The old certificates are not revoked.
 	NodeCertificates bool `protobuf:"varint,3,opt,name=node_certificates,json=nodeCertificates,proto3" json:"node_certificates,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -295,13 +299,15 @@ type DescribeRotationResponse struct {
 	StartTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`
 	// When it finished.
 	FinishTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=finish_time,json=finishTime,proto3" json:"finish_time,omitempty"`
-	// The public id of the root key in use, which ends that key's line in the root key file.
+	// The public id of the root key in use, which ends that key's line in the root key file. Your saved copy of the file
+	// must contain this id. Keep all lines of the file, because a node does not start without them.
 	RootKeyId string `protobuf:"bytes,7,opt,name=root_key_id,json=rootKeyId,proto3" json:"root_key_id,omitempty"`
 	// The CAs that the cluster has not retired, newest first.
 	Authorities []*ClusterAuthority `protobuf:"bytes,8,rep,name=authorities,proto3" json:"authorities,omitempty"`
 	// Whether certificates or sessions from before a rotation are still accepted.
 	AcceptsOldKeys bool `protobuf:"varint,9,opt,name=accepts_old_keys,json=acceptsOldKeys,proto3" json:"accepts_old_keys,omitempty"`
-	// Identities whose last connection to some node, within a day, used an earlier CA. At most ten per node.
+	// Identities whose last connection to some node used an earlier CA, within a day and since that node started. At most
+	// ten per node. Clients without a certificate are not detected.
 	OldClients []string `protobuf:"bytes,10,rep,name=old_clients,json=oldClients,proto3" json:"old_clients,omitempty"`
 	// The nodes that are being removed. The keys are rotated when each is gone.
 	LeavingNodeIds []uint64 `protobuf:"varint,11,rep,packed,name=leaving_node_ids,json=leavingNodeIds,proto3" json:"leaving_node_ids,omitempty"`

@@ -31,9 +31,17 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Replaces the cluster's own keys while it runs. Available only to the management account. Changes fail with
-// FEATURE_NOT_READY below feature level 1, and with INVALID_STATE while a rotation is in progress.
+// INVALID_STATE while a rotation is in progress.
 type RotationClient interface {
-	// Starts a rotation, which continues in the background. Clients are not affected. Removing a node starts one too.
+	// Starts a rotation, which continues in the background. Clients are not affected. Removing a node also starts a
+	// rotation.
+	//
+	// Each step waits for every member. A node that was down continues when it starts, and nodes can join at any time. A
+	// rotation cannot be cancelled, but removing a node starts it again with new keys.
+	//
+	// New keys travel over the connections between nodes, and are stored outside the data folder. Old keys and a copy of
+	// a data folder do not reveal them. But whoever has the old CA's key can pose as a node until the rotation ends, and
+	// as any client until the old keys are retired.
 	StartRotation(ctx context.Context, in *StartRotationRequest, opts ...grpc.CallOption) (*StartRotationResponse, error)
 	// Returns the progress of the rotation, and the keys that the responding node uses.
 	DescribeRotation(ctx context.Context, in *DescribeRotationRequest, opts ...grpc.CallOption) (*DescribeRotationResponse, error)
@@ -41,6 +49,12 @@ type RotationClient interface {
 	// issued under earlier keys, and issues server certificates from the current CA. Fails with INVALID_STATE if the
 	// caller's own certificate is from an earlier CA, while a node is being removed, or, without `force`, if other
 	// clients still use an earlier CA.
+	//
+	// Without `force`, the call also fails while a linked region may trust only an earlier CA.
+	//
+	// Retiring also ends temporary credentials and workload login certificates from before the root key's rotation. It
+	// withdraws the key of role tokens from before a node's removal. Until the retirement, the oldest CA issues the
+	// server certificates.
 	RetireOldKeys(ctx context.Context, in *RetireOldKeysRequest, opts ...grpc.CallOption) (*RetireOldKeysResponse, error)
 }
 
@@ -87,9 +101,17 @@ func (c *rotationClient) RetireOldKeys(ctx context.Context, in *RetireOldKeysReq
 // for forward compatibility.
 //
 // Replaces the cluster's own keys while it runs. Available only to the management account. Changes fail with
-// FEATURE_NOT_READY below feature level 1, and with INVALID_STATE while a rotation is in progress.
+// INVALID_STATE while a rotation is in progress.
 type RotationServer interface {
-	// Starts a rotation, which continues in the background. Clients are not affected. Removing a node starts one too.
+	// Starts a rotation, which continues in the background. Clients are not affected. Removing a node also starts a
+	// rotation.
+	//
+	// Each step waits for every member. A node that was down continues when it starts, and nodes can join at any time. A
+	// rotation cannot be cancelled, but removing a node starts it again with new keys.
+	//
+	// New keys travel over the connections between nodes, and are stored outside the data folder. Old keys and a copy of
+	// a data folder do not reveal them. But whoever has the old CA's key can pose as a node until the rotation ends, and
+	// as any client until the old keys are retired.
 	StartRotation(context.Context, *StartRotationRequest) (*StartRotationResponse, error)
 	// Returns the progress of the rotation, and the keys that the responding node uses.
 	DescribeRotation(context.Context, *DescribeRotationRequest) (*DescribeRotationResponse, error)
@@ -97,6 +119,12 @@ type RotationServer interface {
 	// issued under earlier keys, and issues server certificates from the current CA. Fails with INVALID_STATE if the
 	// caller's own certificate is from an earlier CA, while a node is being removed, or, without `force`, if other
 	// clients still use an earlier CA.
+	//
+	// Without `force`, the call also fails while a linked region may trust only an earlier CA.
+	//
+	// Retiring also ends temporary credentials and workload login certificates from before the root key's rotation. It
+	// withdraws the key of role tokens from before a node's removal. Until the retirement, the oldest CA issues the
+	// server certificates.
 	RetireOldKeys(context.Context, *RetireOldKeysRequest) (*RetireOldKeysResponse, error)
 	mustEmbedUnimplementedRotationServer()
 }

@@ -474,7 +474,8 @@ type TestTargetRequest struct {
 	// Id of the target within the rule. Required.
 	TargetId string `protobuf:"bytes,3,opt,name=target_id,json=targetId,proto3" json:"target_id,omitempty"`
 	// The sample event, which need not match the rule. Its `event_bus_name` is not used. Empty fields default to the
-	// source `bascule.test`, the detail type `Test Event` and the detail `{}`.
+	// source `bascule.test`, the detail type `Test Event` and the detail `{}`. No producer can use the source
+	// `bascule.test`. The detail must have every value that the target's paths read.
 	Sample *v1.PutEventsRequestEntry `protobuf:"bytes,4,opt,name=sample,proto3" json:"sample,omitempty"`
 	// Identifies the call: empty, or 1 to 64 of `A-Za-z0-9_-`. It does not make the call idempotent.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
@@ -569,7 +570,7 @@ type TestTargetResponse struct {
 	LatencyMs uint64 `protobuf:"varint,4,opt,name=latency_ms,json=latencyMs,proto3" json:"latency_ms,omitempty"`
 	// Id of the sample event.
 	EventId string `protobuf:"bytes,5,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
-	// In a dry run, the payload after the input transformation.
+	// In a dry run, the payload after the input transformation. It is not yet a CloudEvent, and has no key or subject.
 	Body string `protobuf:"bytes,6,opt,name=body,proto3" json:"body,omitempty"`
 	// In a dry run, the target's HTTP parameters with the values from the event. Those of its connection are not shown.
 	HttpParameters *v1.HttpParameters `protobuf:"bytes,7,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
@@ -923,7 +924,9 @@ func (x *CheckTargetHealthRequest) GetTargetId() string {
 // One aspect of a target's health.
 type HealthCheck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `target`, `permission`, `pause`, `circuit breaker`, `backlog` or `last attempts`.
+	// `target`, `permission`, `pause`, `circuit breaker`, `backlog`, `last attempts` or `dead letters`. The last counts
+	// the dead letters since the target was created. If there are any, it is UNHEALTHY for five minutes after a failed
+	// attempt.
 	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// Its result.
 	Status HealthStatus `protobuf:"varint,2,opt,name=status,proto3,enum=bascule.admin.v1.HealthStatus" json:"status,omitempty"`

@@ -34,26 +34,80 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Operates a target of any kind. All operations need feature level 2.
+// Operates a target of any kind. Each call needs its action on the rule.
+//
+// A node runs a limited number of tests and health checks at once, and each account has a share of them. Further calls
+// fail with THROTTLED.
 type TargetControlsClient interface {
 	// Stops deliveries to a target. Its events wait, and do not expire, until it is resumed. Calls in progress finish.
+	// Replayed, redriven and resent events wait too. The pause takes effect on each node when the change reaches that
+	// node. Waiting events count towards `bascule_delivery_oldest_pending_age_seconds`.
 	PauseTarget(ctx context.Context, in *PauseTargetRequest, opts ...grpc.CallOption) (*PauseTargetResponse, error)
-	// Continues deliveries. The age of the events that waited counts from now.
+	// Continues deliveries. The age of the events that waited counts from now. Their age restarts whenever the target
+	// accepts an event that waited, so a long backlog does not expire. The call also closes the circuit breaker and makes
+	// all waiting retries due, even if the target was not paused.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResumeTarget(ctx context.Context, in *ResumeTargetRequest, opts ...grpc.CallOption) (*ResumeTargetResponse, error)
-	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The
-	// caller also needs the rights on the target or its role that `PutTargets` needs.
+	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The call
+	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
+	// the circuit breaker and makes all waiting retries due.
+	//
+	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
+	//     the target is a bus, the caller must not be denied any event there.
+	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
 	TestTarget(ctx context.Context, in *TestTargetRequest, opts ...grpc.CallOption) (*TestTargetResponse, error)
 	// Makes a stored event pending again for one target, with a new delivery id. It searches the bus's dead letters,
 	// pending events and archives, as far as the caller may read them, and fails with RESOURCE_NOT_FOUND if none has the
 	// event. One call searches for a limited time: repeat it until `next_token` is empty.
+	//
+	// Searching dead letters needs `bascule:ListDeadLetters` on the bus. Searching pending events needs
+	// `bascule:GetEvent` on the bus. Searching an archive needs `bascule:ReadArchive` on it. Archives have no index of
+	// ids, so the search for an old or unknown event reads them completely, recent events first.
+	//
+	// The event keeps its id and gets a fresh retry policy. If a resent event for a bus target becomes a dead letter, it
+	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResendEvent(ctx context.Context, in *ResendEventRequest, opts ...grpc.CallOption) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
+	//
+	// The check depends on the kind of target:
+	//
+	//   - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
+	//   - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
+	//   - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
+	//     role.
+	//   - A log group is not checked. It counts as healthy once an attempt has succeeded.
+	//   - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
+	//   - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
+	//     `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
+	//   - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
+	//     user may publish to `$JS.API.STREAM.NAMES`.
+	//   - A gRPC service gets a call without events.
+	//
+	// A failed attempt counts until a later attempt or test succeeds. For a built-in queue that has taken events, it
+	// counts for five minutes, because most deliveries there need no attempt. After a restart or a change of leader, a
+	// target that has had dead letters is UNKNOWN until its next success.
+	//
+	// Some checks cannot show that Bascule may send: those of API destinations, targets in AWS, RabbitMQ, NATS, and a
+	// Kafka that does not report permissions. Such a target is UNKNOWN until a success is known with its current
+	// settings, destination and connection.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	CheckTargetHealth(ctx context.Context, in *CheckTargetHealthRequest, opts ...grpc.CallOption) (*CheckTargetHealthResponse, error)
 	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
-	// empty although more follow. Needs feature level 3.
+	// empty although more follow.
 	ListBlockedKeys(ctx context.Context, in *ListBlockedKeysRequest, opts ...grpc.CallOption) (*ListBlockedKeysResponse, error)
 	// Retries the first event of an ordering key now, or makes it a dead letter so that the next one is delivered. Fails
-	// with INVALID_STATE unless the event is the first of its key for this target. Needs feature level 3.
+	// with INVALID_STATE unless the event is the first of its key for this target.
+	//
+	// With `dead_letter`, the call waits up to eight seconds for the key to become free. If the key is still blocked, the
+	// call fails with OUTCOME_UNKNOWN. List the blocked keys again to see the result.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	UnblockKey(ctx context.Context, in *UnblockKeyRequest, opts ...grpc.CallOption) (*UnblockKeyResponse, error)
 }
 
@@ -139,26 +193,80 @@ func (c *targetControlsClient) UnblockKey(ctx context.Context, in *UnblockKeyReq
 // All implementations must embed UnimplementedTargetControlsServer
 // for forward compatibility.
 //
-// Operates a target of any kind. All operations need feature level 2.
+// Operates a target of any kind. Each call needs its action on the rule.
+//
+// A node runs a limited number of tests and health checks at once, and each account has a share of them. Further calls
+// fail with THROTTLED.
 type TargetControlsServer interface {
 	// Stops deliveries to a target. Its events wait, and do not expire, until it is resumed. Calls in progress finish.
+	// Replayed, redriven and resent events wait too. The pause takes effect on each node when the change reaches that
+	// node. Waiting events count towards `bascule_delivery_oldest_pending_age_seconds`.
 	PauseTarget(context.Context, *PauseTargetRequest) (*PauseTargetResponse, error)
-	// Continues deliveries. The age of the events that waited counts from now.
+	// Continues deliveries. The age of the events that waited counts from now. Their age restarts whenever the target
+	// accepts an event that waited, so a long backlog does not expire. The call also closes the circuit breaker and makes
+	// all waiting retries due, even if the target was not paused.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResumeTarget(context.Context, *ResumeTargetRequest) (*ResumeTargetResponse, error)
-	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The
-	// caller also needs the rights on the target or its role that `PutTargets` needs.
+	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The call
+	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
+	// the circuit breaker and makes all waiting retries due.
+	//
+	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
+	//     the target is a bus, the caller must not be denied any event there.
+	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
 	TestTarget(context.Context, *TestTargetRequest) (*TestTargetResponse, error)
 	// Makes a stored event pending again for one target, with a new delivery id. It searches the bus's dead letters,
 	// pending events and archives, as far as the caller may read them, and fails with RESOURCE_NOT_FOUND if none has the
 	// event. One call searches for a limited time: repeat it until `next_token` is empty.
+	//
+	// Searching dead letters needs `bascule:ListDeadLetters` on the bus. Searching pending events needs
+	// `bascule:GetEvent` on the bus. Searching an archive needs `bascule:ReadArchive` on it. Archives have no index of
+	// ids, so the search for an old or unknown event reads them completely, recent events first.
+	//
+	// The event keeps its id and gets a fresh retry policy. If a resent event for a bus target becomes a dead letter, it
+	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResendEvent(context.Context, *ResendEventRequest) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
+	//
+	// The check depends on the kind of target:
+	//
+	//   - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
+	//   - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
+	//   - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
+	//     role.
+	//   - A log group is not checked. It counts as healthy once an attempt has succeeded.
+	//   - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
+	//   - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
+	//     `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
+	//   - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
+	//     user may publish to `$JS.API.STREAM.NAMES`.
+	//   - A gRPC service gets a call without events.
+	//
+	// A failed attempt counts until a later attempt or test succeeds. For a built-in queue that has taken events, it
+	// counts for five minutes, because most deliveries there need no attempt. After a restart or a change of leader, a
+	// target that has had dead letters is UNKNOWN until its next success.
+	//
+	// Some checks cannot show that Bascule may send: those of API destinations, targets in AWS, RabbitMQ, NATS, and a
+	// Kafka that does not report permissions. Such a target is UNKNOWN until a success is known with its current
+	// settings, destination and connection.
+	//
+	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	CheckTargetHealth(context.Context, *CheckTargetHealthRequest) (*CheckTargetHealthResponse, error)
 	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
-	// empty although more follow. Needs feature level 3.
+	// empty although more follow.
 	ListBlockedKeys(context.Context, *ListBlockedKeysRequest) (*ListBlockedKeysResponse, error)
 	// Retries the first event of an ordering key now, or makes it a dead letter so that the next one is delivered. Fails
-	// with INVALID_STATE unless the event is the first of its key for this target. Needs feature level 3.
+	// with INVALID_STATE unless the event is the first of its key for this target.
+	//
+	// With `dead_letter`, the call waits up to eight seconds for the key to become free. If the key is still blocked, the
+	// call fails with OUTCOME_UNKNOWN. List the blocked keys again to see the result.
+	//
+	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
+	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	UnblockKey(context.Context, *UnblockKeyRequest) (*UnblockKeyResponse, error)
 	mustEmbedUnimplementedTargetControlsServer()
 }

@@ -37,13 +37,21 @@ type AccessKeysClient interface {
 	// Creates an active access key. Only this operation returns the secret; if it is lost, create a new key. A retry by
 	// the same caller with the same request id returns the same key, including the secret for the first 10 minutes. Fails
 	// with LIMIT_EXCEEDED if the user already has 2 keys, active or not.
+	//
+	// Whoever may create a key for a user can act as that user.
 	CreateAccessKey(ctx context.Context, in *CreateAccessKeyRequest, opts ...grpc.CallOption) (*CreateAccessKeyResponse, error)
 	// Lists the access keys of a user in order of their ids, without their secrets.
 	ListAccessKeys(ctx context.Context, in *ListAccessKeysRequest, opts ...grpc.CallOption) (*ListAccessKeysResponse, error)
 	// Activates or deactivates an access key. Fails with RESOURCE_NOT_FOUND if the user has no such key.
+	//
+	// Credentials from `GetSessionToken` stop working when their key is inactive or deleted. Role sessions that came from
+	// the key continue, but they cannot get a later expiry by assuming a role.
 	UpdateAccessKey(ctx context.Context, in *UpdateAccessKeyRequest, opts ...grpc.CallOption) (*UpdateAccessKeyResponse, error)
 	// Deletes an access key. Fails with RESOURCE_NOT_FOUND when the user has no such key. A user with access keys cannot
 	// be deleted.
+	//
+	// Credentials from `GetSessionToken` stop working when their key is inactive or deleted. Role sessions that came from
+	// the key continue, but they cannot get a later expiry by assuming a role.
 	DeleteAccessKey(ctx context.Context, in *DeleteAccessKeyRequest, opts ...grpc.CallOption) (*DeleteAccessKeyResponse, error)
 }
 
@@ -105,13 +113,21 @@ type AccessKeysServer interface {
 	// Creates an active access key. Only this operation returns the secret; if it is lost, create a new key. A retry by
 	// the same caller with the same request id returns the same key, including the secret for the first 10 minutes. Fails
 	// with LIMIT_EXCEEDED if the user already has 2 keys, active or not.
+	//
+	// Whoever may create a key for a user can act as that user.
 	CreateAccessKey(context.Context, *CreateAccessKeyRequest) (*CreateAccessKeyResponse, error)
 	// Lists the access keys of a user in order of their ids, without their secrets.
 	ListAccessKeys(context.Context, *ListAccessKeysRequest) (*ListAccessKeysResponse, error)
 	// Activates or deactivates an access key. Fails with RESOURCE_NOT_FOUND if the user has no such key.
+	//
+	// Credentials from `GetSessionToken` stop working when their key is inactive or deleted. Role sessions that came from
+	// the key continue, but they cannot get a later expiry by assuming a role.
 	UpdateAccessKey(context.Context, *UpdateAccessKeyRequest) (*UpdateAccessKeyResponse, error)
 	// Deletes an access key. Fails with RESOURCE_NOT_FOUND when the user has no such key. A user with access keys cannot
 	// be deleted.
+	//
+	// Credentials from `GetSessionToken` stop working when their key is inactive or deleted. Role sessions that came from
+	// the key continue, but they cannot get a later expiry by assuming a role.
 	DeleteAccessKey(context.Context, *DeleteAccessKeyRequest) (*DeleteAccessKeyResponse, error)
 	mustEmbedUnimplementedAccessKeysServer()
 }

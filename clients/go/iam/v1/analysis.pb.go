@@ -30,11 +30,18 @@ type FindingType int32
 const (
 	// Not valid.
 	FindingType_FINDING_TYPE_UNSPECIFIED FindingType = 0
-	// Buses, queues, archives, keys and roles whose policy admits callers from outside the account.
+	// Buses, queues, archives, connections, registries, keys and roles whose policy admits callers from outside the
+	// account. Each resource is reported with the widest group that it admits, and with its senders in other regions.
 	FindingType_FINDING_TYPE_EXTERNAL_ACCESS FindingType = 1
-	// Statements that have no effect.
+	// Statements that have no effect. For a `Deny`, the message begins with "this `Deny` cannot take effect as written".
+	// Actions of services that Bascule lacks are not reported. In a stored `Deny`, three kinds of ARN have the code
+	// `NEVER_APPLIES`. The first is a user or role without its path. The second is a key with an id from AWS instead of
+	// its name. The third is a pattern that needs an id after the name of an API destination or connection. Log policies
+	// get only these checks and those of the linter.
 	FindingType_FINDING_TYPE_STATEMENTS FindingType = 2
-	// Principals that can gain permissions by passing a role to a target.
+	// Principals that can gain permissions by passing a role to a target or schedule. A finding has three example
+	// requests: adding the target, passing the role, and a delivery to a resource that the principal cannot reach itself.
+	// The search tries existing rules and targets, and sample ARNs from the policies, so an empty result is not a proof.
 	FindingType_FINDING_TYPE_ESCALATION FindingType = 3
 )
 
@@ -167,12 +174,33 @@ func (x *AccessExample) GetContextEntries() []*ContextEntry {
 // A result of an analysis.
 type AccessFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// What was found: `ALLOWED`, `PUBLIC_ACCESS`, `OUTSIDE_ORGANIZATION`, `OTHER_ACCOUNT`, `OTHER_REGION`, `NEW_ACCESS`,
-	// `DENY_REMOVED`,
-	// `NEVER_APPLIES`, `ALWAYS_DENIED`, `UNUSED_ACCESS`, `PASS_ROLE_ESCALATION`, or a code of `PolicyWarning`; more may
-	// be added.
+	// What was found: a code of `PolicyWarning`, or one of the following. More codes may be added.
+	//
+	//   - `ALLOWED`: a principal of the account can perform the action.
+	//   - `PUBLIC_ACCESS`: the policy admits a caller whose account, organization and unique id it does not mention. This
+	//     includes every account of another region, and a test of `sub` that all subjects pass, such as
+	//     `system:serviceaccount:*`.
+	//   - `OUTSIDE_ORGANIZATION`: the policy admits another organization, an account outside yours, or some subjects of an
+	//     OpenID Connect provider. A bus's webhook sources have this code too.
+	//   - `OTHER_ACCOUNT`: the policy admits your organization, or another account in it. A bus's partner has this code
+	//     too. Only the management account may learn which accounts exist. In other accounts, offline and in warnings,
+	//     every named account has this code.
+	//   - `OTHER_REGION`: the policy admits an account, role or organization of another region, even if that region is not
+	//     linked.
+	//   - `NO_POLICY`: a custom bus has no policy.
+	//   - `NEW_ACCESS`: the new document allows a request that the previous document does not allow.
+	//   - `DENY_REMOVED`: the new document no longer denies a request.
+	//   - `UNUSED_ACCESS`: the audit log shows no use of a permission.
+	//   - `PASS_ROLE_ESCALATION`: a principal gains permissions by passing a role.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// Whether the analysis could neither show nor rule out the finding. The message says why.
+	//
+	// A finding can be undecided if it depends on:
+	//
+	// - a policy variable whose value varies between requests;
+	// - operators of different types on one key, fractions, `BinaryEquals`, or case-insensitive text outside ASCII;
+	// - both `aws:TagKeys` and `aws:RequestTag`;
+	// - more than 20 million steps of analysis for one principal or policy.
 	Undecided bool `protobuf:"varint,2,opt,name=undecided,proto3" json:"undecided,omitempty"`
 	// The principal, resource or policy that the finding is about.
 	Subject string `protobuf:"bytes,3,opt,name=subject,proto3" json:"subject,omitempty"`
@@ -912,6 +940,10 @@ func (x *DescribeAccountSettingsResponse) GetBlockPublicAccess() bool {
 type UpdateAccountSettingsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Whether to refuse public policies. Required. It cannot be turned on while the account has one.
+	//
+	// While it is on, a resource or trust policy fails with POLICY_INVALID unless it is proven not to be public. This
+	// also applies on the AWS endpoint, and to removing a `Deny` statement from a bus policy. Log policies are never
+	// public.
 	BlockPublicAccess *bool `protobuf:"varint,1,opt,name=block_public_access,json=blockPublicAccess,proto3,oneof" json:"block_public_access,omitempty"`
 	// Idempotency key: requests with the same id within a day are applied once.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

@@ -35,21 +35,77 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Answers questions about all requests that the policies of the caller's account allow.
+//
+// A proof covers Bascule's actions, ARN forms and condition keys, from now on. It does not cover values over 2,048
+// bytes, or tag keys that differ only in case. An example request passes authorization, but may fail validation.
+//
+// A node runs one query at a time. It also checks up to two policies that are being stored.
 type AnalysisClient interface {
 	// Lists who can perform an action on a resource. If all pages are empty, no principal can.
+	//
+	// Each user and role of the account is checked against all its policies, including boundaries, control policies and
+	// its permissions on the resource's key. Rules without a role appear as `events.amazonaws.com`. For other accounts
+	// and regions, only the resource's policy and the resource control policies are read.
+	//
+	// For `events:PutEvents` and `sqs:SendMessage`, every other active entrance is listed by its ARN. Each user or role
+	// that can import, redrive or resend events on the bus is listed too. An entrance is undecided if a `Deny` tests the
+	// time, the content of an audit record, or who a partner's caller is. Policies see the entrances as follows:
+	//
+	//   - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
+	//     the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
+	//   - A partner's caller is seen as itself. Its own policies and service control policies count only for
+	//     `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
+	//   - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
+	//   - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
+	//     apply, but session policies do not.
+	//
+	// For a webhook source, a partner's caller or a service, `aws:SourceArn` is the webhook source, event source, rule,
+	// detector, alarm, audit bus or source queue. `aws:SourceAccount`, `aws:SourceOrgID` and `aws:SourceOrgPaths`
+	// describe the principal's account. On a bus, policies can also test `events:source` and `events:detail-type`.
 	ListAccess(ctx context.Context, in *ListAccessRequest, opts ...grpc.CallOption) (*ListAccessResponse, error)
 	// Lists the findings of one type for the account's resources, principals and policies.
 	ListFindings(ctx context.Context, in *ListFindingsRequest, opts ...grpc.CallOption) (*ListFindingsResponse, error)
 	// Lists the actions that users and roles may perform but, according to the audit log, have not.
+	//
+	// It reads each principal's own policies, and does not distinguish resources. A role counts as using the action of
+	// every target that has the role. A subscription that was opened before the period may not count as a use. A
+	// principal that is deleted and created again starts without a history.
+	//
+	// Findings are undecided if a node cannot be read, or if a log has more matching records than one call reads. One
+	// call reads 50,000 records, within 3 seconds. Naming a user limits the search to that user's records, but naming a
+	// role does not.
 	ListUnusedAccess(ctx context.Context, in *ListUnusedAccessRequest, opts ...grpc.CallOption) (*ListUnusedAccessResponse, error)
 	// Analyzes a policy document, or compares it with an earlier one. Nothing is stored.
+	//
+	// A comparison ignores all other policies. Naming a user of your account instead of the account counts as new access,
+	// because that user then needs no identity policy.
 	CheckPolicy(ctx context.Context, in *CheckPolicyRequest, opts ...grpc.CallOption) (*CheckPolicyResponse, error)
 	// Decides recorded calls again with a draft policy, and reports what would change. Nothing is stored. Needs
 	// `bascule:AnalyzeAccess` and `cloudtrail:LookupEvents`.
+	//
+	// A call is decided with its recorded address and time, and with today's tags. Of a call between accounts, only your
+	// account's side is decided. If the draft changes a statement that may apply to a call, the call is undecided in
+	// these cases:
+	//
+	//   - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
+	//     a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
+	//     decision depends on such a key, the recorded decision is used instead.
+	//   - The decision depends on another account's tags or organization path.
+	//   - The caller is a web identity, a webhook source, another region or a deleted principal.
+	//   - The call is a denial that the log only counted.
+	//
+	// A trial does not cover:
+	//
+	// - deliveries by rules, and other entrances that the log only counts;
+	// - session policies, drafts of control policies, and the size limits of policies;
+	// - the further permissions of a denied call, because authorization stops at the first denial;
+	// - the permissions of a call beyond the 32 that its record lists.
+	//
+	// A call counts twice if its records are on two pages or in both logs, such as a put of which some entries failed.
 	TryPolicy(ctx context.Context, in *TryPolicyRequest, opts ...grpc.CallOption) (*TryPolicyResponse, error)
 	// Returns the settings of the caller's account.
 	DescribeAccountSettings(ctx context.Context, in *DescribeAccountSettingsRequest, opts ...grpc.CallOption) (*DescribeAccountSettingsResponse, error)
-	// Changes the settings of the caller's account. Needs feature level 1.
+	// Changes the settings of the caller's account. `bascule plan`, `apply` and `export` do not include them.
 	UpdateAccountSettings(ctx context.Context, in *UpdateAccountSettingsRequest, opts ...grpc.CallOption) (*UpdateAccountSettingsResponse, error)
 }
 
@@ -136,21 +192,77 @@ func (c *analysisClient) UpdateAccountSettings(ctx context.Context, in *UpdateAc
 // for forward compatibility.
 //
 // Answers questions about all requests that the policies of the caller's account allow.
+//
+// A proof covers Bascule's actions, ARN forms and condition keys, from now on. It does not cover values over 2,048
+// bytes, or tag keys that differ only in case. An example request passes authorization, but may fail validation.
+//
+// A node runs one query at a time. It also checks up to two policies that are being stored.
 type AnalysisServer interface {
 	// Lists who can perform an action on a resource. If all pages are empty, no principal can.
+	//
+	// Each user and role of the account is checked against all its policies, including boundaries, control policies and
+	// its permissions on the resource's key. Rules without a role appear as `events.amazonaws.com`. For other accounts
+	// and regions, only the resource's policy and the resource control policies are read.
+	//
+	// For `events:PutEvents` and `sqs:SendMessage`, every other active entrance is listed by its ARN. Each user or role
+	// that can import, redrive or resend events on the bus is listed too. An entrance is undecided if a `Deny` tests the
+	// time, the content of an audit record, or who a partner's caller is. Policies see the entrances as follows:
+	//
+	//   - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
+	//     the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
+	//   - A partner's caller is seen as itself. Its own policies and service control policies count only for
+	//     `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
+	//   - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
+	//   - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
+	//     apply, but session policies do not.
+	//
+	// For a webhook source, a partner's caller or a service, `aws:SourceArn` is the webhook source, event source, rule,
+	// detector, alarm, audit bus or source queue. `aws:SourceAccount`, `aws:SourceOrgID` and `aws:SourceOrgPaths`
+	// describe the principal's account. On a bus, policies can also test `events:source` and `events:detail-type`.
 	ListAccess(context.Context, *ListAccessRequest) (*ListAccessResponse, error)
 	// Lists the findings of one type for the account's resources, principals and policies.
 	ListFindings(context.Context, *ListFindingsRequest) (*ListFindingsResponse, error)
 	// Lists the actions that users and roles may perform but, according to the audit log, have not.
+	//
+	// It reads each principal's own policies, and does not distinguish resources. A role counts as using the action of
+	// every target that has the role. A subscription that was opened before the period may not count as a use. A
+	// principal that is deleted and created again starts without a history.
+	//
+	// Findings are undecided if a node cannot be read, or if a log has more matching records than one call reads. One
+	// call reads 50,000 records, within 3 seconds. Naming a user limits the search to that user's records, but naming a
+	// role does not.
 	ListUnusedAccess(context.Context, *ListUnusedAccessRequest) (*ListUnusedAccessResponse, error)
 	// Analyzes a policy document, or compares it with an earlier one. Nothing is stored.
+	//
+	// A comparison ignores all other policies. Naming a user of your account instead of the account counts as new access,
+	// because that user then needs no identity policy.
 	CheckPolicy(context.Context, *CheckPolicyRequest) (*CheckPolicyResponse, error)
 	// Decides recorded calls again with a draft policy, and reports what would change. Nothing is stored. Needs
 	// `bascule:AnalyzeAccess` and `cloudtrail:LookupEvents`.
+	//
+	// A call is decided with its recorded address and time, and with today's tags. Of a call between accounts, only your
+	// account's side is decided. If the draft changes a statement that may apply to a call, the call is undecided in
+	// these cases:
+	//
+	//   - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
+	//     a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
+	//     decision depends on such a key, the recorded decision is used instead.
+	//   - The decision depends on another account's tags or organization path.
+	//   - The caller is a web identity, a webhook source, another region or a deleted principal.
+	//   - The call is a denial that the log only counted.
+	//
+	// A trial does not cover:
+	//
+	// - deliveries by rules, and other entrances that the log only counts;
+	// - session policies, drafts of control policies, and the size limits of policies;
+	// - the further permissions of a denied call, because authorization stops at the first denial;
+	// - the permissions of a call beyond the 32 that its record lists.
+	//
+	// A call counts twice if its records are on two pages or in both logs, such as a put of which some entries failed.
 	TryPolicy(context.Context, *TryPolicyRequest) (*TryPolicyResponse, error)
 	// Returns the settings of the caller's account.
 	DescribeAccountSettings(context.Context, *DescribeAccountSettingsRequest) (*DescribeAccountSettingsResponse, error)
-	// Changes the settings of the caller's account. Needs feature level 1.
+	// Changes the settings of the caller's account. `bascule plan`, `apply` and `export` do not include them.
 	UpdateAccountSettings(context.Context, *UpdateAccountSettingsRequest) (*UpdateAccountSettingsResponse, error)
 	mustEmbedUnimplementedAnalysisServer()
 }

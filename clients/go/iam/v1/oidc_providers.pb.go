@@ -156,7 +156,7 @@ type CreateOidcProviderRequest struct {
 	Jwks string `protobuf:"bytes,4,opt,name=jwks,proto3" json:"jwks,omitempty"`
 	// At most 5 certificate thumbprints of 40 characters, kept for tools written for AWS. They are never used.
 	Thumbprints []string `protobuf:"bytes,5,rep,name=thumbprints,proto3" json:"thumbprints,omitempty"`
-	// At most 50 tags. They and the thumbprints need feature level 2.
+	// At most 50 tags.
 	Tags map[string]string `protobuf:"bytes,6,rep,name=tags,proto3" json:"tags,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Makes the call idempotent for 24 hours: empty, or 1 to 64 of `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

@@ -34,13 +34,38 @@ const (
 //
 // Manages the OIDC providers of an account. A role trusts a provider by naming its ARN as a `Federated` principal.
 type OidcProvidersClient interface {
-	// Registers an issuer. Needs feature level 1.
+	// Registers an issuer.
+	//
+	// A token must use RS256, RS384, RS512, ES256, ES384 or ES512, and its `iss` must equal the registered URL. Tokens
+	// with session tags are refused. A trust policy must name the provider: `"Principal": "*"` admits no token.
+	//
+	// Trust policies and resource control policies can test the token's claims. The role's own policies cannot. AWS
+	// offers only some claims of some issuers, but Bascule has these keys for every issuer:
+	//
+	//   - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
+	//     provider.
+	//   - `ISSUER:oaud` is the token's `aud`.
+	//   - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
+	//     claim that is an object satisfies no `Allow` and every `Deny`.
+	//
+	// Some issuers have one URL for all their customers, such as GitHub Actions, GitLab.com, HCP Terraform and Buildkite.
+	// Each `Allow` for such an issuer must limit `sub`, or the claim that the error names. Otherwise the trust policy is
+	// refused.
+	//
+	// Without `jwks`, nodes download the issuer's keys, and download them again when they are 5 minutes old. The settings
+	// `delivery.allow_private` and `delivery.roots` apply. While the issuer is down, a node keeps using its keys for up
+	// to 24 hours, or until the node restarts.
+	//
+	// With `jwks`, the call also needs `iam:UpdateOpenIDConnectProvider`, because whoever chooses the keys can sign
+	// tokens. If the cluster setting `require_read_access` is off, only a `Deny` of that action refuses the call.
 	CreateOidcProvider(ctx context.Context, in *CreateOidcProviderRequest, opts ...grpc.CallOption) (*CreateOidcProviderResponse, error)
 	// Returns one provider.
 	DescribeOidcProvider(ctx context.Context, in *DescribeOidcProviderRequest, opts ...grpc.CallOption) (*DescribeOidcProviderResponse, error)
 	// Changes a provider. Absent fields keep their values.
 	UpdateOidcProvider(ctx context.Context, in *UpdateOidcProviderRequest, opts ...grpc.CallOption) (*UpdateOidcProviderResponse, error)
 	// Deletes a provider, and ends the sessions that came from it.
+	//
+	// As in AWS, trust policies keep naming the provider. They apply again if you register the same issuer.
 	DeleteOidcProvider(ctx context.Context, in *DeleteOidcProviderRequest, opts ...grpc.CallOption) (*DeleteOidcProviderResponse, error)
 	// Lists the providers of the account by name.
 	ListOidcProviders(ctx context.Context, in *ListOidcProvidersRequest, opts ...grpc.CallOption) (*ListOidcProvidersResponse, error)
@@ -110,13 +135,38 @@ func (c *oidcProvidersClient) ListOidcProviders(ctx context.Context, in *ListOid
 //
 // Manages the OIDC providers of an account. A role trusts a provider by naming its ARN as a `Federated` principal.
 type OidcProvidersServer interface {
-	// Registers an issuer. Needs feature level 1.
+	// Registers an issuer.
+	//
+	// A token must use RS256, RS384, RS512, ES256, ES384 or ES512, and its `iss` must equal the registered URL. Tokens
+	// with session tags are refused. A trust policy must name the provider: `"Principal": "*"` admits no token.
+	//
+	// Trust policies and resource control policies can test the token's claims. The role's own policies cannot. AWS
+	// offers only some claims of some issuers, but Bascule has these keys for every issuer:
+	//
+	//   - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
+	//     provider.
+	//   - `ISSUER:oaud` is the token's `aud`.
+	//   - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
+	//     claim that is an object satisfies no `Allow` and every `Deny`.
+	//
+	// Some issuers have one URL for all their customers, such as GitHub Actions, GitLab.com, HCP Terraform and Buildkite.
+	// Each `Allow` for such an issuer must limit `sub`, or the claim that the error names. Otherwise the trust policy is
+	// refused.
+	//
+	// Without `jwks`, nodes download the issuer's keys, and download them again when they are 5 minutes old. The settings
+	// `delivery.allow_private` and `delivery.roots` apply. While the issuer is down, a node keeps using its keys for up
+	// to 24 hours, or until the node restarts.
+	//
+	// With `jwks`, the call also needs `iam:UpdateOpenIDConnectProvider`, because whoever chooses the keys can sign
+	// tokens. If the cluster setting `require_read_access` is off, only a `Deny` of that action refuses the call.
 	CreateOidcProvider(context.Context, *CreateOidcProviderRequest) (*CreateOidcProviderResponse, error)
 	// Returns one provider.
 	DescribeOidcProvider(context.Context, *DescribeOidcProviderRequest) (*DescribeOidcProviderResponse, error)
 	// Changes a provider. Absent fields keep their values.
 	UpdateOidcProvider(context.Context, *UpdateOidcProviderRequest) (*UpdateOidcProviderResponse, error)
 	// Deletes a provider, and ends the sessions that came from it.
+	//
+	// As in AWS, trust policies keep naming the provider. They apply again if you register the same issuer.
 	DeleteOidcProvider(context.Context, *DeleteOidcProviderRequest) (*DeleteOidcProviderResponse, error)
 	// Lists the providers of the account by name.
 	ListOidcProviders(context.Context, *ListOidcProvidersRequest) (*ListOidcProvidersResponse, error)

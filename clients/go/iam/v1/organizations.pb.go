@@ -529,7 +529,8 @@ type ControlPolicy struct {
 	// The policy type.
 	Type ControlPolicyType `protobuf:"varint,3,opt,name=type,proto3,enum=bascule.iam.v1.ControlPolicyType" json:"type,omitempty"`
 	// ARN:
-	// `arn:P:organizations::MANAGEMENT:policy/ORGANIZATION/TYPE/NAME`; for a built-in policy, `arn:P:organizations::aws:policy/TYPE/NAME`.
+	// `arn:P:organizations::MANAGEMENT:policy/ORGANIZATION/TYPE/NAME`; for a built-in policy,
+	// `arn:P:organizations::aws:policy/TYPE/NAME`.
 	Arn string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
 	// At most 1,000 characters.
 	Description string `protobuf:"bytes,4,opt,name=description,proto3" json:"description,omitempty"`

@@ -54,7 +54,7 @@ type OrganizationsClient interface {
 	// attached. Fails with RESOURCE_ALREADY_EXISTS if the parent has a unit of that name, or LIMIT_EXCEEDED beyond 2,000
 	// units.
 	CreateOrganizationalUnit(ctx context.Context, in *CreateOrganizationalUnitRequest, opts ...grpc.CallOption) (*CreateOrganizationalUnitResponse, error)
-	// Renames a unit.
+	// Renames a unit. A unit cannot be moved.
 	UpdateOrganizationalUnit(ctx context.Context, in *UpdateOrganizationalUnitRequest, opts ...grpc.CallOption) (*UpdateOrganizationalUnitResponse, error)
 	// Deletes a unit. Fails with INVALID_STATE if it is not empty.
 	DeleteOrganizationalUnit(ctx context.Context, in *DeleteOrganizationalUnitRequest, opts ...grpc.CallOption) (*DeleteOrganizationalUnitResponse, error)
@@ -71,6 +71,9 @@ type OrganizationsClient interface {
 	MoveAccount(ctx context.Context, in *MoveAccountRequest, opts ...grpc.CallOption) (*MoveAccountResponse, error)
 	// Closes an account. Its principals are denied everything, and its resources are kept but cannot be created or
 	// changed. Fails with INVALID_STATE for the management account.
+	//
+	// The sessions that the account's principals started end. Nothing enters the account's buses and queues. An account
+	// cannot be deleted.
 	CloseAccount(ctx context.Context, in *CloseAccountRequest, opts ...grpc.CallOption) (*CloseAccountResponse, error)
 	// Opens a closed account again.
 	ReopenAccount(ctx context.Context, in *ReopenAccountRequest, opts ...grpc.CallOption) (*ReopenAccountResponse, error)
@@ -295,7 +298,7 @@ type OrganizationsServer interface {
 	// attached. Fails with RESOURCE_ALREADY_EXISTS if the parent has a unit of that name, or LIMIT_EXCEEDED beyond 2,000
 	// units.
 	CreateOrganizationalUnit(context.Context, *CreateOrganizationalUnitRequest) (*CreateOrganizationalUnitResponse, error)
-	// Renames a unit.
+	// Renames a unit. A unit cannot be moved.
 	UpdateOrganizationalUnit(context.Context, *UpdateOrganizationalUnitRequest) (*UpdateOrganizationalUnitResponse, error)
 	// Deletes a unit. Fails with INVALID_STATE if it is not empty.
 	DeleteOrganizationalUnit(context.Context, *DeleteOrganizationalUnitRequest) (*DeleteOrganizationalUnitResponse, error)
@@ -312,6 +315,9 @@ type OrganizationsServer interface {
 	MoveAccount(context.Context, *MoveAccountRequest) (*MoveAccountResponse, error)
 	// Closes an account. Its principals are denied everything, and its resources are kept but cannot be created or
 	// changed. Fails with INVALID_STATE for the management account.
+	//
+	// The sessions that the account's principals started end. Nothing enters the account's buses and queues. An account
+	// cannot be deleted.
 	CloseAccount(context.Context, *CloseAccountRequest) (*CloseAccountResponse, error)
 	// Opens a closed account again.
 	ReopenAccount(context.Context, *ReopenAccountRequest) (*ReopenAccountResponse, error)

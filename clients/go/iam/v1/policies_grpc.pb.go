@@ -53,9 +53,9 @@ type PoliciesClient interface {
 	DeletePolicyVersion(ctx context.Context, in *DeletePolicyVersionRequest, opts ...grpc.CallOption) (*DeletePolicyVersionResponse, error)
 	// Sets the default version, which applies wherever the policy is attached.
 	SetDefaultPolicyVersion(ctx context.Context, in *SetDefaultPolicyVersionRequest, opts ...grpc.CallOption) (*SetDefaultPolicyVersionResponse, error)
-	// Adds or replaces tags of a policy. Needs feature level 1.
+	// Adds or replaces tags of a policy.
 	TagPolicy(ctx context.Context, in *TagPolicyRequest, opts ...grpc.CallOption) (*TagPolicyResponse, error)
-	// Removes tags from a policy. Needs feature level 1.
+	// Removes tags from a policy.
 	UntagPolicy(ctx context.Context, in *UntagPolicyRequest, opts ...grpc.CallOption) (*UntagPolicyResponse, error)
 }
 
@@ -178,9 +178,9 @@ type PoliciesServer interface {
 	DeletePolicyVersion(context.Context, *DeletePolicyVersionRequest) (*DeletePolicyVersionResponse, error)
 	// Sets the default version, which applies wherever the policy is attached.
 	SetDefaultPolicyVersion(context.Context, *SetDefaultPolicyVersionRequest) (*SetDefaultPolicyVersionResponse, error)
-	// Adds or replaces tags of a policy. Needs feature level 1.
+	// Adds or replaces tags of a policy.
 	TagPolicy(context.Context, *TagPolicyRequest) (*TagPolicyResponse, error)
-	// Removes tags from a policy. Needs feature level 1.
+	// Removes tags from a policy.
 	UntagPolicy(context.Context, *UntagPolicyRequest) (*UntagPolicyResponse, error)
 	mustEmbedUnimplementedPoliciesServer()
 }

@@ -56,9 +56,19 @@ type RolesClient interface {
 	UpdateAssumeRolePolicy(ctx context.Context, in *UpdateAssumeRolePolicyRequest, opts ...grpc.CallOption) (*UpdateAssumeRolePolicyResponse, error)
 	// Revokes all sessions of a role issued up to now, by the responding node's clock. The role can be assumed again
 	// immediately.
+	//
+	// Sessions that were chained from these sessions end too. Revocation compares times, so it is only as exact as the
+	// nodes' clocks.
 	RevokeRoleSessions(ctx context.Context, in *RevokeRoleSessionsRequest, opts ...grpc.CallOption) (*RevokeRoleSessionsResponse, error)
 	// Deletes a role and its inline policies, and detaches its managed policies. Targets that use the role stop receiving
 	// events; the response warns about them.
+	//
+	// The role's sessions end, and so do sessions that were chained from them. The events of its targets wait. Those
+	// targets use a new role with the same name if that role trusts the service.
+	//
+	// The role's unique id replaces its ARN, and the ARNs of its sessions, in the trust and resource policies of all
+	// accounts. This affects the `Principal` of an `Allow` and the `NotPrincipal` of a `Deny`. To trust a new role with
+	// the same name, store the policy with the ARN again.
 	DeleteRole(ctx context.Context, in *DeleteRoleRequest, opts ...grpc.CallOption) (*DeleteRoleResponse, error)
 	// Creates or replaces an inline policy of a role.
 	PutRolePolicy(ctx context.Context, in *PutRolePolicyRequest, opts ...grpc.CallOption) (*PutRolePolicyResponse, error)
@@ -232,9 +242,19 @@ type RolesServer interface {
 	UpdateAssumeRolePolicy(context.Context, *UpdateAssumeRolePolicyRequest) (*UpdateAssumeRolePolicyResponse, error)
 	// Revokes all sessions of a role issued up to now, by the responding node's clock. The role can be assumed again
 	// immediately.
+	//
+	// Sessions that were chained from these sessions end too. Revocation compares times, so it is only as exact as the
+	// nodes' clocks.
 	RevokeRoleSessions(context.Context, *RevokeRoleSessionsRequest) (*RevokeRoleSessionsResponse, error)
 	// Deletes a role and its inline policies, and detaches its managed policies. Targets that use the role stop receiving
 	// events; the response warns about them.
+	//
+	// The role's sessions end, and so do sessions that were chained from them. The events of its targets wait. Those
+	// targets use a new role with the same name if that role trusts the service.
+	//
+	// The role's unique id replaces its ARN, and the ARNs of its sessions, in the trust and resource policies of all
+	// accounts. This affects the `Principal` of an `Allow` and the `NotPrincipal` of a `Deny`. To trust a new role with
+	// the same name, store the policy with the ARN again.
 	DeleteRole(context.Context, *DeleteRoleRequest) (*DeleteRoleResponse, error)
 	// Creates or replaces an inline policy of a role.
 	PutRolePolicy(context.Context, *PutRolePolicyRequest) (*PutRolePolicyResponse, error)

@@ -32,10 +32,11 @@ type AssumeRoleRequest struct {
 	RoleArn string `protobuf:"bytes,1,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`
 	// Name of the session, used in its ARN: 2 to 64 characters from `A-Za-z0-9_+=,.@-`. Required.
 	RoleSessionName string `protobuf:"bytes,2,opt,name=role_session_name,json=roleSessionName,proto3" json:"role_session_name,omitempty"`
-	// How long the session lasts, in seconds: 900 to 43,200, and at most the role's own limit; 0 means 3,600. A session that is assumed
-	// from a session lasts at most 3,600.
+	// How long the session lasts, in seconds: 900 to 43,200, and at most the role's own limit; 0 means 3,600. A session
+	// that is assumed from another session lasts at most 3,600.
 	DurationSeconds uint32 `protobuf:"varint,3,opt,name=duration_seconds,json=durationSeconds,proto3" json:"duration_seconds,omitempty"`
-	// Session policy as JSON text, at most 2,048 characters: the session may do what role and policy both allow. Empty for none.
+	// Session policy as JSON text, at most 2,048 characters. The session may do only what both the role and this policy
+	// allow. Empty for none.
 	Policy string `protobuf:"bytes,4,opt,name=policy,proto3" json:"policy,omitempty"`
 	// The external id agreed with the role's owner (`sts:ExternalId`): 2 to 1,224 characters, or empty.
 	ExternalId string `protobuf:"bytes,5,opt,name=external_id,json=externalId,proto3" json:"external_id,omitempty"`
@@ -270,7 +271,7 @@ type GetCallerIdentityResponse struct {
 	// Why all other calls are denied: no user has the certificate's identity, the account is closed, the session's role
 	// was deleted, or the session was revoked. Otherwise empty.
 	Problem string `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
-	// The cluster's region. Empty if `problem` is set, and before release 0.4.0.
+	// The cluster's region. Empty if `problem` is set, or if the node runs a release before 0.4.0.
 	Region        string `protobuf:"bytes,6,opt,name=region,proto3" json:"region,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

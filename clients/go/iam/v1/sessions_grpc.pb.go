@@ -33,6 +33,26 @@ const (
 type SessionsClient interface {
 	// Issues a session for a role whose trust policy allows the caller. Fails with ACCESS_DENIED if the role does not
 	// exist or does not trust the caller.
+	//
+	// The token keeps working after the caller's certificate is renewed. Session policies, tags, external ids, source
+	// identity and role chaining work as in AWS.
+	//
+	// AWS clients use STS on the AWS endpoint instead. There, `AssumeRole` and `AssumeRoleWithWebIdentity` have the same
+	// durations as this call. Credentials from `GetSessionToken` last from 15 minutes to 36 hours, by default 12 hours,
+	// and cannot call IAM.
+	//
+	// A workload with an OpenID Connect token can get a session as a client certificate. Send a `POST` to the AWS
+	// endpoint with the header `X-Amz-Target: Bascule.AssumeRoleWithWebIdentity` and no signature:
+	//
+	//   - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
+	//     as for STS.
+	//   - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
+	//     command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
+	//   - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
+	//
+	// Such a certificate also works on the AWS endpoint, but its holder cannot assume another role. It stops working when
+	// the session ends, when you revoke the certificate, or when the session's root key is retired. The audit log records
+	// its calls with its serial number, the session and the token's subject.
 	AssumeRole(ctx context.Context, in *AssumeRoleRequest, opts ...grpc.CallOption) (*AssumeRoleResponse, error)
 	// Returns the caller's identity. It needs no permission, and no policy can deny it.
 	GetCallerIdentity(ctx context.Context, in *GetCallerIdentityRequest, opts ...grpc.CallOption) (*GetCallerIdentityResponse, error)
@@ -74,6 +94,26 @@ func (c *sessionsClient) GetCallerIdentity(ctx context.Context, in *GetCallerIde
 type SessionsServer interface {
 	// Issues a session for a role whose trust policy allows the caller. Fails with ACCESS_DENIED if the role does not
 	// exist or does not trust the caller.
+	//
+	// The token keeps working after the caller's certificate is renewed. Session policies, tags, external ids, source
+	// identity and role chaining work as in AWS.
+	//
+	// AWS clients use STS on the AWS endpoint instead. There, `AssumeRole` and `AssumeRoleWithWebIdentity` have the same
+	// durations as this call. Credentials from `GetSessionToken` last from 15 minutes to 36 hours, by default 12 hours,
+	// and cannot call IAM.
+	//
+	// A workload with an OpenID Connect token can get a session as a client certificate. Send a `POST` to the AWS
+	// endpoint with the header `X-Amz-Target: Bascule.AssumeRoleWithWebIdentity` and no signature:
+	//
+	//   - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
+	//     as for STS.
+	//   - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
+	//     command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
+	//   - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
+	//
+	// Such a certificate also works on the AWS endpoint, but its holder cannot assume another role. It stops working when
+	// the session ends, when you revoke the certificate, or when the session's root key is retired. The audit log records
+	// its calls with its serial number, the session and the token's subject.
 	AssumeRole(context.Context, *AssumeRoleRequest) (*AssumeRoleResponse, error)
 	// Returns the caller's identity. It needs no permission, and no policy can deny it.
 	GetCallerIdentity(context.Context, *GetCallerIdentityRequest) (*GetCallerIdentityResponse, error)

@@ -43,6 +43,9 @@ const (
 //
 // Manages the users of the caller's account. A user represents a service. A client whose certificate carries one of the
 // user's identities gets the user's permissions.
+//
+// `basculed init` creates the user `administrator` from the setting `tls.operators`. Later changes to that setting have
+// no effect. A certificate that belongs to no user is denied everything, even by policies for `*`.
 type UsersClient interface {
 	// Creates a user with no permissions. Fails with RESOURCE_ALREADY_EXISTS if the name is taken (ignoring case) or any
 	// user in the cluster has one of the identities. Fails with LIMIT_EXCEEDED beyond 5,000 users per account.
@@ -55,13 +58,25 @@ type UsersClient interface {
 	UpdateUser(ctx context.Context, in *UpdateUserRequest, opts ...grpc.CallOption) (*UpdateUserResponse, error)
 	// Deletes a user and its inline policies, and detaches its managed policies. Its sessions end, its unique id
 	// replaces its ARN in the policies that trust it, and its identities stay reserved for the account.
+	//
+	// The id replaces the ARN in the `Principal` of an `Allow` and the `NotPrincipal` of a `Deny`, in all accounts. It
+	// stays when you edit other statements. A policy that is stored while no user has the name trusts the next user with
+	// that name.
 	DeleteUser(ctx context.Context, in *DeleteUserRequest, opts ...grpc.CallOption) (*DeleteUserResponse, error)
 	// Replaces all identities of a user.
+	//
+	// Whoever may call this for a user can act as that user. If the user loses an identity, the sessions that it started
+	// with that identity end, and so do its logins to the console. The identity stays reserved for the account.
+	//
+	// The condition key `bascule:CertificateIdentity` lists all identities that the call gives the user. A denial does
+	// not reveal whether an identity is taken.
 	SetUserIdentities(ctx context.Context, in *SetUserIdentitiesRequest, opts ...grpc.CallOption) (*SetUserIdentitiesResponse, error)
 	// Lists the identities that users of the account have had, and that no other account can claim.
 	ListReservedIdentities(ctx context.Context, in *ListReservedIdentitiesRequest, opts ...grpc.CallOption) (*ListReservedIdentitiesResponse, error)
 	// Lets any account claim a reserved identity. The management account can release those of all accounts, and those
 	// of the users of a closed account. Fails with INVALID_STATE while any other user has the identity.
+	//
+	// Revoke the identity's certificates first, because they work for the next user that gets the identity.
 	ReleaseIdentity(ctx context.Context, in *ReleaseIdentityRequest, opts ...grpc.CallOption) (*ReleaseIdentityResponse, error)
 	// Creates or replaces an inline policy of a user.
 	PutUserPolicy(ctx context.Context, in *PutUserPolicyRequest, opts ...grpc.CallOption) (*PutUserPolicyResponse, error)
@@ -231,6 +246,9 @@ func (c *usersClient) UntagUser(ctx context.Context, in *UntagUserRequest, opts 
 //
 // Manages the users of the caller's account. A user represents a service. A client whose certificate carries one of the
 // user's identities gets the user's permissions.
+//
+// `basculed init` creates the user `administrator` from the setting `tls.operators`. Later changes to that setting have
+// no effect. A certificate that belongs to no user is denied everything, even by policies for `*`.
 type UsersServer interface {
 	// Creates a user with no permissions. Fails with RESOURCE_ALREADY_EXISTS if the name is taken (ignoring case) or any
 	// user in the cluster has one of the identities. Fails with LIMIT_EXCEEDED beyond 5,000 users per account.
@@ -243,13 +261,25 @@ type UsersServer interface {
 	UpdateUser(context.Context, *UpdateUserRequest) (*UpdateUserResponse, error)
 	// Deletes a user and its inline policies, and detaches its managed policies. Its sessions end, its unique id
 	// replaces its ARN in the policies that trust it, and its identities stay reserved for the account.
+	//
+	// The id replaces the ARN in the `Principal` of an `Allow` and the `NotPrincipal` of a `Deny`, in all accounts. It
+	// stays when you edit other statements. A policy that is stored while no user has the name trusts the next user with
+	// that name.
 	DeleteUser(context.Context, *DeleteUserRequest) (*DeleteUserResponse, error)
 	// Replaces all identities of a user.
+	//
+	// Whoever may call this for a user can act as that user. If the user loses an identity, the sessions that it started
+	// with that identity end, and so do its logins to the console. The identity stays reserved for the account.
+	//
+	// The condition key `bascule:CertificateIdentity` lists all identities that the call gives the user. A denial does
+	// not reveal whether an identity is taken.
 	SetUserIdentities(context.Context, *SetUserIdentitiesRequest) (*SetUserIdentitiesResponse, error)
 	// Lists the identities that users of the account have had, and that no other account can claim.
 	ListReservedIdentities(context.Context, *ListReservedIdentitiesRequest) (*ListReservedIdentitiesResponse, error)
 	// Lets any account claim a reserved identity. The management account can release those of all accounts, and those
 	// of the users of a closed account. Fails with INVALID_STATE while any other user has the identity.
+	//
+	// Revoke the identity's certificates first, because they work for the next user that gets the identity.
 	ReleaseIdentity(context.Context, *ReleaseIdentityRequest) (*ReleaseIdentityResponse, error)
 	// Creates or replaces an inline policy of a user.
 	PutUserPolicy(context.Context, *PutUserPolicyRequest) (*PutUserPolicyResponse, error)
