@@ -22,6 +22,7 @@ async fn pack(client: &Client, body: &str) -> Result<(), Failure> {
 }
 
 #[tokio::main]
+#[expect(clippy::print_stderr, reason = "a worker of this size needs no logging library")]
 async fn main() -> Result<(), Failure> {
     let client = &Client::from_env()?;
     let options = ConsumeOptions { concurrency: 4, ..ConsumeOptions::default() };
