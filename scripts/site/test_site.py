@@ -1,6 +1,6 @@
 import pytest
 
-from check import problems
+from check_links import problems
 from source_links import without_source_links
 
 
