@@ -74,7 +74,9 @@ def test_invalid_and_unsupported_members(sts, role, members, code, message):
         sts.assume_role(**role(), **members)
 
 
-def test_empty_lists_are_accepted(sts, role):
+def test_empty_lists_are_accepted(daemon, role):
+    # Otherwise the page on compatibility would list these members as supported.
+    sts = daemon.client("sts", recorded=False)
     assert sts.assume_role(**role(), Tags=[], PolicyArns=[], TransitiveTagKeys=[])["Credentials"]
 
 

@@ -8,13 +8,13 @@ pub mod export;
 pub mod groups;
 pub mod line;
 pub mod metrics;
-pub mod output;
 
 use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::Clock;
+use bascule_telemetry::log_output::LogOutput;
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
@@ -50,7 +50,7 @@ pub fn start(log: LoggingConfig, clock: Arc<dyn Clock>, node: u64, zone: &str) -
     };
     let (filter, handle) = reload::Layer::new(filter(log.level));
     let lines = LineFormatter::new(Arc::clone(&clock), json, node, zone);
-    let layer = fmt::layer().event_format(lines).with_writer(|| output::LogOutput);
+    let layer = fmt::layer().event_format(lines).with_writer(|| LogOutput);
     let layer = Layer::<Registry>::and_then(layer, export::ExportLayer(clock)).with_filter(filter);
     // Only tests initialize logging twice; the first subscriber stays active.
     let _ = tracing_subscriber::registry().with(layer).try_init();

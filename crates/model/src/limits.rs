@@ -1,4 +1,5 @@
 //! Resource limits, matching EventBridge's where it has them. Each name ends with its unit.
+//! A comment after a value names its source in the documentation of AWS.
 
 use crate::fault::Fault;
 

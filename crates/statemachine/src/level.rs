@@ -3,32 +3,7 @@
 //! Replicas must store identical rows, and a build stops at an unknown command or field. A [`Feature`] therefore stays
 //! disabled until all nodes support its level and `RaiseLevel` is committed. The tables in this module give every
 //! message, field and enum value its feature, and `replication` checks each proposal against them.
-//!
-//! While builds are mixed, or the level is low, a cluster differs in these ways. They need no action; the upgrade guide
-//! has the differences that do.
-//!
-//! - Below level 1, the audit record of a change is marked `pending`. Revocation lists are merged when the level rises.
-//! - Below level 2, only the X-Ray trace header is stored: a `traceparent` becomes that header if the event has none,
-//!   and `tracestate` is lost. A node does not repair a gap in its archives, and keeps no `.copy` of `identity` and
-//!   `keys`. The scrub skips a Raft log in the format of level 0. A key's `Rotations` start at level 2.
-//! - Below level 3, every request id behaves like one that starts with `once-`, and every webhook source deduplicates
-//!   strictly. Universal targets have no `Subject` or `MessageStructure`. Events with a customer-managed key can reach
-//!   the OTLP collector and the daemon's log. Error texts are stored under the node's keys only.
-//! - Below level 3, dead letters that a full bus drops count as `EXPIRED`, and in `InvocationsFailedToBeSentToDlq`. The
-//!   delivery log calls them `DROPPED`.
-//! - Events that are forwarded from a bus with a customer-managed key get an automatic log group only if both regions
-//!   are at level 3.
-//! - A session from before level 3 ends only with its own role, and cannot get a later expiry. A replay or move task
-//!   from before level 3 acts as `events.amazonaws.com` or `sqs.amazonaws.com`. A target from before level 3 acts for
-//!   the creator of its rule, unless it uses a role or connection of the bus's account, or delivers only within that
-//!   account.
-//! - Nodes of 0.3.0 ignore the pattern of a search, show error texts whole, and neither continue console sessions nor
-//!   record logouts. `cluster status` shows their readiness as `unknown`. Queue metrics have no value for a period in
-//!   which such a node led a shard group. An account's share does not carry over records from their audit and history
-//!   files.
-//! - Nodes of 0.2.0 neither report a stalled replica nor give up leadership for a small stall.
-//! - An audit look-up names each node of 0.1.0, which has no audit log, and exits with 1. That release refuses a data
-//!   folder whose Raft log was converted, because it does not know the format of the file `keys`.
+//! `mixed-versions.md` in this crate lists how a cluster behaves below each level.
 //!
 //! In: a feature, or a command.
 //! Out: the level that the cluster must have for it.
@@ -236,11 +211,6 @@ pub enum Feature {
 
 impl Feature {
     /// The lowest level at which the feature is enabled.
-    ///
-    /// Some things wait for a level without a feature of their own. The built-in policies `AWSXrayWriteOnlyAccess`,
-    /// `AmazonEventBridgeScheduler…` and `AmazonEventBridgeSchemas…` need level 2. The replies of webhooks in error
-    /// texts need level 3. Automatic retries of puts start three minutes after the level has risen to 3. Events that
-    /// were stored before level 3 stay uncompressed, and share no disk space.
     #[must_use]
     pub const fn level(self) -> u32 {
         match self {

@@ -1,4 +1,5 @@
 //! The deterministic control and shard state machines, and the ports around them.
+//! `invariants.md` in this crate lists what always holds.
 //!
 //! In: committed commands with the leader's time, and the rows that a group holds.
 //! Out: row changes, replies, and effects for the leader to act on.

@@ -141,7 +141,12 @@ impl Drill {
     /// Fails if the sender stops acknowledging puts.
     pub async fn cut(&self) -> Outcome {
         self.pair.to.set_proxies(Mode::Slow);
+        let stored = self.received("stored")?;
         self.await_puts("while replies are kept back").await?;
+        // Forwarding can lag behind the puts. If this times out, the sender may have had no free transfer, so `heal`
+        // decides whether anything was repeated.
+        let has_stored = async || Ok((self.received("stored")? > stored).then_some(()));
+        drop(wait::until_every(LONG_PAUSE, "the receiver stores a transfer", WAIT_TIMEOUT, has_stored).await);
         self.pair.cut();
         self.await_puts("while the link is cut").await.map(drop)
     }
@@ -153,19 +158,22 @@ impl Drill {
     /// Fails on timeout, with the link's status.
     pub async fn heal(&self) -> Outcome {
         self.pair.heal();
-        let nodes = &self.pair.to.nodes;
-        let repeated = wait::until_every(LONG_PAUSE, "the receiver recognizes a repeat", WAIT_TIMEOUT, async || {
-            for number in nodes.numbers() {
-                let metrics = nodes.node(number)?.metrics()?;
-                let is_repeats = |name: &str| name.starts_with("bascule_region_events") && name.contains("repeated");
-                if metrics.iter().any(|(name, count)| is_repeats(name) && *count > 0.0) {
-                    return Ok(Some(()));
-                }
-            }
-            Ok(None)
-        })
-        .await;
+        let has_repeats = async || Ok((self.received("repeated")? > 0.0).then_some(()));
+        let repeated =
+            wait::until_every(LONG_PAUSE, "the receiver recognizes a repeat", WAIT_TIMEOUT, has_repeats).await;
         self.pair.explained(repeated).await
+    }
+
+    /// Counts the events that have reached the receiver's nodes with this outcome.
+    fn received(&self, outcome: &str) -> Outcome<f64> {
+        let (nodes, mut count) = (&self.pair.to.nodes, 0.0);
+        for number in nodes.numbers() {
+            let metrics = nodes.node(number)?.metrics()?;
+            let own =
+                metrics.iter().filter(|(name, _)| name.starts_with("bascule_region_events") && name.contains(outcome));
+            count += own.map(|(_, value)| value).sum::<f64>();
+        }
+        Ok(count)
     }
 
     /// Sends events to a bus, and from an account, that everything allows except the acceptance. Returns the errors

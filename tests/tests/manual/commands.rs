@@ -47,8 +47,8 @@ fn every_command_exists() -> Outcome {
         let shell = pages::blocks(page, "sh").into_iter().flat_map(str::lines);
         lines.extend(shell.chain(pages::inline_code(page)).map(|line| (name.as_str(), line)));
     }
-    // The magic bytes of the key file, not a command.
-    lines.retain(|line| *line != ("code", "bascule keys"));
+    // The first bytes of the key file and of an audit export's files are not commands.
+    lines.retain(|line| *line != ("code", "bascule keys") && !line.1.ends_with(" v1"));
     let (mut problems, mut checked) = (Vec::new(), 0);
     for (name, line) in lines {
         // A message's placeholder can stand for any words.

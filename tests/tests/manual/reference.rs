@@ -1,4 +1,8 @@
 //! Generates the reference pages from the code, and fails if those in `docs/` are outdated.
+//!
+//! In: the API's descriptors, the programs' help, the catalog of actions, and the source of errors, limits and metrics.
+//! Out: a failure for each outdated page, or the new pages if `BASCULE_BLESS` is set.
+//! Never: a figure or description that is kept here instead of in the code.
 
 mod calls;
 mod commands;

@@ -1,5 +1,4 @@
 //! Measures an encrypted frame and removes key slots from it, which needs no key. `keyring::frame` defines the layout.
-//!
 //! Sizes for limits and quotas come from `counted_bytes`, never from the length of a frame, which may be compressed.
 
 use bytes::Bytes;

@@ -1,5 +1,4 @@
 //! Applies the state changes of customer-managed keys, which are stored as generic resources and never deleted.
-//!
 //! The record of a destroyed key stays, which tells permanent loss from an outage.
 
 use bascule_model::cause::Cause;

@@ -1,7 +1,6 @@
 //! Gives certificate identities to users, and keeps them for their account afterwards.
 //!
 //! A certificate outlives its user. An account that claimed its identity would receive what the application still sends.
-//!
 //! Trust domains are not mapped to accounts, because another CA could then create users.
 
 use std::collections::BTreeSet;

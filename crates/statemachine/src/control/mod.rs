@@ -4,26 +4,6 @@
 //! In: committed entries with their log position, and the control group's rows.
 //! Out: a reply, and the changed rows as effects, so that views can be updated without rereading the tables.
 //! Never: compiles patterns, evaluates policies or decrypts secrets. The proposer validates these inputs.
-//!
-//! Invariants:
-//!
-//! - CO-1: A command advances an epoch if and only if it changes data that authorization reads.
-//! - CO-2: The organization's counts and depths match its rows, and its tree has no cycle.
-//! - CO-3: Unit names are unique under their parent.
-//! - CO-4: A managed policy counts its attachments and boundary uses, and is deleted only at zero.
-//! - CO-5: A certificate identity belongs to at most one user.
-//! - CO-6: A role's session revocation time never decreases.
-//! - CO-7: Policy version numbers are never reused, and the default version exists.
-//! - CO-8: An access key id belongs to at most one user. A user with keys is not deleted.
-//! - CO-11: Node ids are never reused. A join token admits one node.
-//! - CO-12: Once a node is active, at least one node stays active.
-//! - CO-13: Once a cluster has three voters, no group is assigned fewer, except by a quorum recovery or a removal
-//!   `--without-redundancy`.
-//! - CO-14: The feature level never decreases. No command or field is proposed before its level.
-//! - CO-15: Once a key's destruction has started, it never becomes usable again and gains no version.
-//! - CO-20: A step of a key rotation ends only when every member has finished it.
-//! - CO-21: An audit anchor's size never decreases, its root changes only with its size, and a mismatch is never
-//!   forgotten.
 
 mod access_key;
 mod account;

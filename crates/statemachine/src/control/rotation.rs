@@ -1,5 +1,4 @@
 //! Orders the steps of a rotation of the cluster's keys. The nodes perform the steps and report them here.
-//!
 //! No node uses a key before all members have it, so a node that was down can always connect and read snapshots.
 
 use bascule_model::fault::{Fault, Kind};

@@ -1,5 +1,4 @@
 //! Keeps each schedule's next run and its lane, and applies what the control leader has run.
-//!
 //! Because the next run is stored, a new leader starts without reading every schedule's expression.
 
 use bascule_model::fault::{Fault, Kind};

@@ -3,37 +3,6 @@
 //! In: an entry, the term it was committed in, and the group's rows.
 //! Out: changed rows in the overlay, one reply per command, and effects for the leader to act on.
 //! Never: clocks, randomness, resource names or decrypted payloads.
-//!
-//! Invariants:
-//!
-//! - SH-1: A delivery finishes at most once.
-//! - SH-2: An event row is deleted only when it is below the watermark and no reference points to it.
-//! - SH-3: The watermark and group time never decrease. The watermark never passes the next sequence number.
-//! - SH-4: Each message has exactly one row in `Visible`, at its due time.
-//! - SH-5: Nothing is stored under the uid of a deleted resource.
-//! - SH-6: The counts of detached lanes, outcomes and dead letters match the rows.
-//! - SH-7: Every event row has an event and a match stamp.
-//! - SH-8: While a lane is detached, each new event for its target gets a reference when it is applied.
-//! - SH-9: Each client token has one row in `Tokens` and one in `TokenAges`, and counts in `Usage` for its account, or
-//!   else in the meta row.
-//! - SH-10: A rule's last fired time never decreases.
-//! - SH-11: The index by event id has exactly one row per event, except for events older than the index.
-//! - SH-12: No message is due before the time in its queue's count row.
-//! - SH-13: The size in a queue's count row equals that of its counted messages.
-//! - SH-14: A minute's summary describes exactly its archived events, which are numbered from zero without gaps. An
-//!   archive's totals are the sum of its summaries.
-//! - SH-15: Each step of a replay is applied at most once, in order, and never while the replay is stopped.
-//! - SH-16: An event from another region is reported as a repeat only if the same lane stored its arrival id. One below
-//!   its lane's floor is reported as not stored.
-//! - SH-17: Each lane of another region has one row in `TransferLaneAges`, and counts its arrivals. The meta row counts
-//!   lanes and arrivals, and both counts stay within their limits.
-//! - SH-20: Every sequence number of the group in a key is below the next sequence number, and every body number is
-//!   below the next body number.
-//! - SH-21: Every reference has its body, and every row of `Bodies` a reference. `BodyOwners` counts the references,
-//!   except that a row of `Bodies` with one reference has no count.
-//! - SH-22: A chain has a row while it has members. The row names the lowest, and counts the others' rows.
-//! - SH-23: Each member of a target's chain counts as an owner of its event, and only the head has a reference.
-//! - SH-24: Each chain of a queue has one row in `FifoHeads`, which is not due before its head is.
 
 mod append;
 mod apply_context;

@@ -1,7 +1,6 @@
 //! Lets an ordered target have one event of each key at a time.
 //!
 //! Only the head of a key's chain has a reference, so retries, pauses and batches have nothing to reorder.
-//!
 //! A follower's age starts when it becomes the head, so that one bad event does not make all the others expire.
 
 use bascule_model::uid::{Sequence, Uid};
