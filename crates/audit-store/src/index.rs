@@ -119,7 +119,7 @@ pub(crate) struct Summary {
     pub file_bytes: u64,
     /// The earliest time of a record that was not carried over.
     pub oldest: Option<Millis>,
-    /// The size of each account's JSON. Empty if release 0.3 or an earlier one closed the segment.
+    /// The stored size of each account's records. Empty if release 0.3 or an earlier one closed the segment.
     pub accounts: BytesByAccount,
 }
 
@@ -156,11 +156,5 @@ impl Summary {
         let oldest = Some(fields.number().map_or(bounds.min.time, Millis)).filter(|time| *time != MAX_KEY.time);
         let accounts = fields.list(|fields| Some((fields.number()?, fields.number()?)))?.into_iter().collect();
         Some(Self { bounds, written, index_offset, file_bytes, oldest, accounts })
-    }
-
-    /// Divides the file's size among the accounts, in proportion to their JSON.
-    pub(crate) fn file_bytes_by_account(&self) -> BytesByAccount {
-        let all = self.accounts.values().sum::<u64>().max(1);
-        self.accounts.iter().map(|(account, bytes)| (*account, bytes.saturating_mul(self.file_bytes) / all)).collect()
     }
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use bascule_audit::proof::tree::Tree;
 use bascule_audit::record::Record;
+use bascule_model::shares::BytesByAccount;
 use bascule_model::time::Millis;
 use bascule_model::uid::GroupId;
 use bascule_storage::raftlog::segments::FileName;
@@ -133,10 +134,11 @@ impl SegmentLog {
         self.open.end() - self.unsynced.len()
     }
 
-    fn end_block(&mut self, now: Millis) -> io::Result<()> {
+    /// Returns the stored size of each account's records in the block.
+    fn end_block(&mut self, now: Millis) -> io::Result<BytesByAccount> {
         let length = self.entries.len();
         if length == 0 && self.progress == Progress::default() {
-            return Ok(());
+            return Ok(BytesByAccount::new());
         }
         Block::finish(&mut self.entries, now, &self.progress);
         let frame = self.files.encode(
@@ -148,9 +150,9 @@ impl SegmentLog {
         );
         let frame = frame.inspect_err(|_| self.entries.truncate(length))?;
         self.entries.clear();
-        self.open.end_block(self.open.end() + frame.len(), std::mem::take(&mut self.progress));
+        let stored = self.open.end_block(self.open.end() + frame.len(), std::mem::take(&mut self.progress));
         self.unsynced.extend(frame);
-        Ok(())
+        Ok(stored)
     }
 
     /// Makes all records durable and visible.

@@ -19,7 +19,6 @@ use bascule_storage::raftlog::segments::{Folder, SystemFolder};
 use tokio::sync::{Semaphore, oneshot, watch};
 
 use crate::frame::{Files, is_damage};
-use crate::index::Summary;
 use crate::limits::{CONCURRENT_READS, PAGE_WORK_BYTES, RESERVE_BYTES};
 use crate::log::{SegmentLog, Settings};
 use crate::lookup::lookup;
@@ -126,8 +125,8 @@ impl AuditStore {
     #[must_use]
     pub fn bytes_by_account(&self, log: Log) -> BytesByAccount {
         let (snapshot, mut all) = (Arc::clone(&self.handle(log).snapshot.borrow()), BytesByAccount::new());
-        for (account, bytes) in snapshot.segments().flat_map(Summary::file_bytes_by_account) {
-            *all.entry(account).or_default() += bytes;
+        for (account, bytes) in snapshot.segments().flat_map(|segment| &segment.accounts) {
+            *all.entry(*account).or_default() += bytes;
         }
         all
     }

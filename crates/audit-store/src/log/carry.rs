@@ -41,6 +41,7 @@ impl SegmentLog {
             while let Some(span) = carry.spans.pop_if(|_| work < work_limit && !self.is_segment_full(now)) {
                 self.carry_span(segment, span, (&mut carry.room, &mut work), now).unwrap_or_else(warn);
             }
+            self.end_carried_block(&mut carry.room, now);
             if !carry.spans.is_empty() {
                 self.carry = Some(carry);
                 return number;
@@ -54,8 +55,8 @@ impl SegmentLog {
     }
 
     fn begin_carry(&self, segment: &Summary, later: &[Summary]) -> Carry {
-        let later: Vec<_> = later.iter().chain([&self.open.summary]).map(Summary::file_bytes_by_account).collect();
-        let room = shares::room_in_log(self.settings.limit_bytes, &segment.accounts, &later);
+        let later = later.iter().chain([&self.open.summary]).map(|summary| &summary.accounts);
+        let room = shares::room_in_log(self.settings.limit_bytes, &segment.accounts, later);
         let spans = (!room.is_empty()).then(|| self.snapshot.spans(segment, &Filter::default(), &mut 0));
         let spans = spans.and_then(|spans| spans.map_err(warn).ok()).unwrap_or_default();
         Carry { segment: segment.bounds.first, spans, room }
@@ -68,20 +69,33 @@ impl SegmentLog {
         (room, work): (&mut BytesByAccount, &mut usize),
         now: Millis,
     ) -> Result<(), ReadError> {
-        let json_bytes = segment.accounts.values().sum::<u64>().max(1);
         Arc::clone(&self.snapshot).scan(segment, span, work, |_, entry| {
-            let bytes = (entry.json.len() as u64 * segment.file_bytes).div_ceil(json_bytes);
             if now.since(entry.key.time) <= self.settings.retention_ms
-                && entry.account().is_some_and(|account| shares::take_room(room, account, bytes))
+                && entry.account().is_some_and(|account| self.has_room(room, account, entry.json.len() as u64, now))
                 && let Some(carried) = entry.carry_to(&mut self.entries)
             {
                 self.open.add(&carried, now);
                 if self.open.is_span_full() {
-                    // `sync` tries again and reports the error.
-                    let _ = self.end_block(now);
+                    self.end_carried_block(room, now);
                 }
             }
         })
+    }
+
+    /// A record's stored size is known only when its block is compressed. Until then, the size of its JSON counts.
+    fn has_room(&mut self, room: &mut BytesByAccount, account: u64, json_bytes: u64, now: Millis) -> bool {
+        let (Some(&left), pending) = (room.get(&account), self.open.pending_bytes(account)) else { return false };
+        if pending > 0 && pending + json_bytes > left {
+            self.end_carried_block(room, now);
+        }
+        room.get(&account).is_some_and(|left| self.open.pending_bytes(account) + json_bytes <= *left)
+    }
+
+    fn end_carried_block(&mut self, room: &mut BytesByAccount, now: Millis) {
+        // After an error, `sync` tries again and reports it.
+        for (account, bytes) in self.end_block(now).unwrap_or_default() {
+            shares::take_room(room, account, bytes);
+        }
     }
 }
 

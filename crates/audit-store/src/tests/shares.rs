@@ -72,3 +72,21 @@ fn an_account_that_had_the_whole_log_keeps_its_reserved_part() {
     let kept = found(&log, QUIET).len();
     assert!((all / 5..all / 2).contains(&kept), "{kept} of {all}");
 }
+
+#[test]
+fn what_an_account_keeps_does_not_depend_on_how_well_the_records_of_others_compress() {
+    let kept_beside = |mut digit: Box<dyn FnMut(u64) -> u64>| {
+        let mut log = limited(&SimulatedFolder::default());
+        (0..5).for_each(|round| commit(&mut log, QUIET, round * 50..(round + 1) * 50, NOW));
+        let stored: u64 = log.snapshot().segments().map(|it| it.file_bytes).sum();
+        assert!((LIMIT_BYTES / 6..LIMIT_BYTES / 4).contains(&stored), "{stored} bytes should nearly fill the share");
+        for number in 1_000..1_600 {
+            let text: String = (0..4_000).map(|_| char::from(b'a' + digit(26) as u8)).collect();
+            log.append(&Record { account: Some(BUSY), parameters: &format!("\"{text}\""), ..record(number) }, NOW);
+            commit(&mut log, BUSY, number * 10..number * 10 + 1, NOW);
+        }
+        assert!(log.snapshot().head().first > 250, "the log was not filled");
+        found(&log, QUIET).len()
+    };
+    assert_eq!([kept_beside(Box::new(|_| 0)), kept_beside(Box::new(random(1)))], [250, 250]);
+}
