@@ -209,8 +209,11 @@ async fn a_schedule_leads_to_its_runs_and_a_field_to_its_event() -> Outcome {
         Ok(Some(browser.get(&url).await?).filter(|run| run.text().contains("The dead letter went")))
     });
     let run = run.await?;
-    run.ensure_shows("Schedule failed")?;
+    browser.click(&run, "failed").await?.ensure_shows("Last runs")?;
     browser.click(&run, "Failed runs of its group").await?.ensure_shows("NO_RESOURCE")?;
+    client.queue("missing").await?;
+    browser.confirm(&browser.click(&run, "Redrive this run").await?, &[]).await?;
+    client.drain_at_least("missing", 1).await?;
 
     let mut ids = Vec::new();
     for detail in [r#"{"order":1}"#, r#"{"order":2}"#] {

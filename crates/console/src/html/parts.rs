@@ -19,8 +19,12 @@ const BAD: &str = "alarm, dead lettered, denied, down, dropped, explicit deny, f
                    implicit deny, key unavailable, no key, quarantined, refused, undecryptable, unhealthy, \
                    unreachable, deauthorized, inactive";
 
-/// A message of the API, which marks names and commands with backticks.
+/// A message of the API, which marks names and commands with backticks. It may quote a server's reply, so a backtick
+/// without a partner leaves the whole message as it is.
 pub(crate) fn prose(text: &str) -> Markup {
+    if text.matches('`').count() % 2 == 1 {
+        return html! { (text) };
+    }
     html! { @for (at, part) in text.split('`').enumerate() { @if at % 2 == 1 { code { (part) } } @else { (part) } } }
 }
 
@@ -117,6 +121,7 @@ mod tests {
     #[test]
     fn markup_in_messages_stays_text() {
         assert_eq!(prose("<b> `<i>\"` &").0, "&lt;b&gt; <code>&lt;i&gt;&quot;</code> &amp;");
+        assert_eq!(prose("Reply: don`t <b>. Run `a`.").0, "Reply: don`t &lt;b&gt;. Run `a`.");
     }
 
     #[test]

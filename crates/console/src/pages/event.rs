@@ -26,7 +26,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             p { strong { (parts::prose(&diagnosis.summary)) } }
             @if !diagnosis.advice.is_empty() { p { (parts::prose(&diagnosis.advice)) } }
             p.buttons {
-                @if let Some(group) = group { (parts::button("Failed runs of its group", &links::failed_runs(group))) }
+                @if let Some(group) = group { (next_steps::for_run(group, &event)) }
                 @else { (next_steps::for_event(&bus, &event)) }
             }
         }
@@ -104,13 +104,14 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
 
 fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Markup {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
-    let (path, is_run) =
-        (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), bus.starts_with(GROUP_PREFIX));
+    let (path, group) =
+        (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), bus.strip_prefix(GROUP_PREFIX));
     html! {
         li.(parts::tone(diagnosis.outcome())) {
             h3 {
                 (parts::time(delivery.end_time.as_ref())) " "
-                @if is_run { "Schedule " (path.rule) } @else if path.rule.is_empty() { "A removed target" } @else {
+                @if let Some(group) = group { "Schedule " a href=(links::schedule(group, &path.rule)) { (path.rule) } }
+                @else if path.rule.is_empty() { "A removed target" } @else {
                     "Rule " a href=(links::rule(bus, &path.rule)) { (path.rule) }
                     ", target " a href=(path.url()) { (path.id) }
                 }
@@ -120,7 +121,7 @@ fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDeliver
             @if is_superseded(event, delivery) { p { (parts::prose(&diagnosis.summary)) " It was sent again later." } }
             @else if is_news(event, &diagnosis) {
                 (explanation(&diagnosis))
-                @if !is_run { p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) } }
+                @if group.is_none() { p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) } }
             }
             (attempts(delivery))
         }

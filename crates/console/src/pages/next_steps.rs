@@ -56,8 +56,6 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let (path, arn) = (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), &delivery.target_arn);
     let action = |label, name| path.action(label, name, event);
-    let is_on_bus =
-        diagnosis.outcome() == EventOutcome::DeadLettered && delivery.dead_letter_arn.contains(":event-bus/");
     html! {
         @match diagnosis.reason() {
             Reason::KeyBlocked => (parts::button("Show the blocked keys", &path.url())),
@@ -82,13 +80,34 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
             Reason::Delivered | Reason::Forwarded | Reason::TargetRemoved | Reason::RuleDeleted => {},
             _ => (parts::button("Check the target", &path.url())),
         }
-        @if is_on_bus {
-            (links::action("Redrive this event", "redrive", &[("bus", bus), ("event", event)]))
-            (parts::button("All dead letters", &url("/dead-letters", &[("bus", bus)])))
+        (redrive("Redrive this event", bus, event, delivery))
+        @if is_in_queue(delivery) {
+            (links::action("Redrive the whole queue", "redrive-queue", &[("queue", &delivery.dead_letter_arn)]))
         } @else if !delivery.dead_letter_arn.is_empty() {
-            @let queue = ("queue", delivery.dead_letter_arn.as_str());
-            (links::action("Redrive this event", "redrive-queue", &[queue, ("event", event)]))
-            (links::action("Redrive the whole queue", "redrive-queue", &[queue]))
+            (parts::button("All dead letters", &url("/dead-letters", &[("bus", bus)])))
+        }
+    }
+}
+
+pub(super) fn for_run(group: &str, run: &ExplainEventResponse) -> Markup {
+    let owner = format!("{}{group}", links::GROUP_PREFIX);
+    html! {
+        @if let Some(delivery) = main_delivery(run) { (redrive("Redrive this run", &owner, &run.event_id, delivery)) }
+        (parts::button("Failed runs of its group", &links::failed_runs(group)))
+    }
+}
+
+fn is_in_queue(delivery: &ExplainedDelivery) -> bool {
+    queue_name(&delivery.dead_letter_arn).is_some()
+}
+
+/// Empty if the delivery left no dead letter. The `owner` is its bus or its group of schedules.
+fn redrive(label: &str, owner: &str, event: &str, delivery: &ExplainedDelivery) -> Markup {
+    html! {
+        @if is_in_queue(delivery) {
+            (links::action(label, "redrive-queue", &[("queue", &delivery.dead_letter_arn), ("event", event)]))
+        } @else if !delivery.dead_letter_arn.is_empty() {
+            (links::action(label, "redrive", &[("bus", owner), ("event", event)]))
         }
     }
 }
