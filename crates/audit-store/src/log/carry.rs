@@ -71,7 +71,7 @@ impl SegmentLog {
     ) -> Result<(), ReadError> {
         Arc::clone(&self.snapshot).scan(segment, span, work, |_, entry| {
             if now.since(entry.key.time) <= self.settings.retention_ms
-                && entry.account().is_some_and(|account| self.has_room(room, account, entry.json.len() as u64, now))
+                && entry.account().is_some_and(|account| self.has_room(room, account, entry.json, now))
                 && let Some(carried) = entry.carry_to(&mut self.entries)
             {
                 self.open.add(&carried, now);
@@ -83,12 +83,21 @@ impl SegmentLog {
     }
 
     /// A record's stored size is known only when its block is compressed. Until then, the size of its JSON counts.
-    fn has_room(&mut self, room: &mut BytesByAccount, account: u64, json_bytes: u64, now: Millis) -> bool {
+    /// Near the end of the room, that is too coarse, so the block ends and the record is measured alone.
+    fn has_room(&mut self, room: &mut BytesByAccount, account: u64, json: &[u8], now: Millis) -> bool {
         let (Some(&left), pending) = (room.get(&account), self.open.pending_bytes(account)) else { return false };
-        if pending > 0 && pending + json_bytes > left {
+        if pending + json.len() as u64 <= left {
+            return true;
+        }
+        if pending > 0 {
             self.end_carried_block(room, now);
         }
-        room.get(&account).is_some_and(|left| self.open.pending_bytes(account) + json_bytes <= *left)
+        let needed = self.open.pending_bytes(account) + lz4_flex::block::compress(json).len() as u64;
+        let fits = room.get(&account).is_some_and(|left| needed <= *left);
+        if !fits {
+            room.remove(&account);
+        }
+        fits
     }
 
     fn end_carried_block(&mut self, room: &mut BytesByAccount, now: Millis) {

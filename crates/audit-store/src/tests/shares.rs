@@ -74,7 +74,7 @@ fn an_account_that_had_the_whole_log_keeps_its_reserved_part() {
 }
 
 #[test]
-fn what_an_account_keeps_does_not_depend_on_how_well_the_records_of_others_compress() {
+fn incompressible_records_of_a_busy_account_do_not_shrink_the_share_of_a_quiet_one() {
     let kept_beside = |mut digit: Box<dyn FnMut(u64) -> u64>| {
         let mut log = limited(&SimulatedFolder::default());
         (0..5).for_each(|round| commit(&mut log, QUIET, round * 50..(round + 1) * 50, NOW));
@@ -89,4 +89,15 @@ fn what_an_account_keeps_does_not_depend_on_how_well_the_records_of_others_compr
         found(&log, QUIET).len()
     };
     assert_eq!([kept_beside(Box::new(|_| 0)), kept_beside(Box::new(random(1)))], [250, 250]);
+}
+
+#[test]
+fn a_record_that_fits_the_share_only_when_compressed_is_kept() {
+    let mut log = limited(&SimulatedFolder::default());
+    let parameters = format!("\"{}\"", "a".repeat(LIMIT_BYTES as usize / 3));
+    log.append(&Record { account: Some(QUIET), time: NOW, parameters: &parameters, ..record(0) }, NOW);
+    commit(&mut log, QUIET, 1..2, NOW);
+    (1..60).for_each(|round| commit(&mut log, BUSY, round * 100..(round + 1) * 100, NOW));
+    assert!(log.snapshot().head().first > 0, "the log was not filled");
+    assert_eq!(found(&log, QUIET).len(), 2);
 }
