@@ -234,6 +234,8 @@ impl Cluster {
     fn replace(&self, state: &mut ClusterState, id: u64) -> Outcome {
         let created = self.operator.run(&["cluster", "token", "create", "--zone", state.nodes.zone(id)?])?;
         let created: Value = serde_json::from_str(&created)?;
+        // All nodes share one disk, which the data of several lost nodes would fill.
+        fs::remove_dir_all(state.nodes.node(id)?.data())?;
         let new = state.nodes.admit_in_place_of(id, created["Token"].as_str().context("no token")?)?;
         state.members.iter_mut().filter(|member| **member == id).for_each(|member| *member = new);
         self.operator.run(&["cluster", "replace", &id.to_string(), "--yes", "--wait", REPLACE_SECONDS]).map(drop)
