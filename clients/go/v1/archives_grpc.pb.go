@@ -54,6 +54,8 @@ type ArchivesClient interface {
 	// call.
 	CreateArchive(ctx context.Context, in *CreateArchiveRequest, opts ...grpc.CallOption) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
+	//
+	// A node with a gap repairs itself only after the other nodes have finished checking their archives for gaps.
 	DescribeArchive(ctx context.Context, in *DescribeArchiveRequest, opts ...grpc.CallOption) (*DescribeArchiveResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//
@@ -175,6 +177,8 @@ type ArchivesServer interface {
 	// call.
 	CreateArchive(context.Context, *CreateArchiveRequest) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
+	//
+	// A node with a gap repairs itself only after the other nodes have finished checking their archives for gaps.
 	DescribeArchive(context.Context, *DescribeArchiveRequest) (*DescribeArchiveResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//

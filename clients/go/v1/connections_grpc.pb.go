@@ -56,6 +56,9 @@ type ConnectionsClient interface {
 	// for all services. The caller then needs read access to every bus of the account. With the cluster setting
 	// `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist at the
 	// time of the call are compared.
+	//
+	// In a policy, the `ID` in `connection/NAME/ID` and `api-destination/NAME/ID` is ignored. An ARN with `*` as the name
+	// and a literal `ID` matches nothing.
 	CreateConnection(ctx context.Context, in *CreateConnectionRequest, opts ...grpc.CallOption) (*CreateConnectionResponse, error)
 	// Returns a connection without its secrets.
 	DescribeConnection(ctx context.Context, in *DescribeConnectionRequest, opts ...grpc.CallOption) (*DescribeConnectionResponse, error)
@@ -188,6 +191,9 @@ type ConnectionsServer interface {
 	// for all services. The caller then needs read access to every bus of the account. With the cluster setting
 	// `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist at the
 	// time of the call are compared.
+	//
+	// In a policy, the `ID` in `connection/NAME/ID` and `api-destination/NAME/ID` is ignored. An ARN with `*` as the name
+	// and a literal `ID` matches nothing.
 	CreateConnection(context.Context, *CreateConnectionRequest) (*CreateConnectionResponse, error)
 	// Returns a connection without its secrets.
 	DescribeConnection(context.Context, *DescribeConnectionRequest) (*DescribeConnectionResponse, error)

@@ -58,6 +58,9 @@ type EventBusesClient interface {
 	//     new ordering key path, or recording events in the audit log. With the cluster setting `require_read_access`,
 	//     recording needs an `Allow` of both actions.
 	//   - A `Deny` of `bascule:ReadEventHistory` on the bus refuses turning on or redirecting its delivery log.
+	//
+	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
+	// log omits audit events that match no rule or archive.
 	UpdateEventBus(ctx context.Context, in *UpdateEventBusRequest, opts ...grpc.CallOption) (*UpdateEventBusResponse, error)
 	// Deletes a bus. Fails with BUS_HAS_RULES if it has rules or archives, and with RESOURCE_IN_USE if another resource
 	// uses it. Succeeds if the bus does not exist. The default bus cannot be deleted.
@@ -189,6 +192,9 @@ type EventBusesServer interface {
 	//     new ordering key path, or recording events in the audit log. With the cluster setting `require_read_access`,
 	//     recording needs an `Allow` of both actions.
 	//   - A `Deny` of `bascule:ReadEventHistory` on the bus refuses turning on or redirecting its delivery log.
+	//
+	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
+	// log omits audit events that match no rule or archive.
 	UpdateEventBus(context.Context, *UpdateEventBusRequest) (*UpdateEventBusResponse, error)
 	// Deletes a bus. Fails with BUS_HAS_RULES if it has rules or archives, and with RESOURCE_IN_USE if another resource
 	// uses it. Succeeds if the bus does not exist. The default bus cannot be deleted.

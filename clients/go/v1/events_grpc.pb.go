@@ -55,6 +55,9 @@ type EventsClient interface {
 	//
 	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
 	// share of ids.
+	//
+	// The CLI retries a put, a send, a purge or a redrive only if it knows that the first attempt had no effect, or that
+	// a FIFO queue will drop the duplicate.
 	PutEvents(ctx context.Context, in *PutEventsRequest, opts ...grpc.CallOption) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that
@@ -144,6 +147,9 @@ type EventsServer interface {
 	//
 	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
 	// share of ids.
+	//
+	// The CLI retries a put, a send, a purge or a redrive only if it knows that the first attempt had no effect, or that
+	// a FIFO queue will drop the duplicate.
 	PutEvents(context.Context, *PutEventsRequest) (*PutEventsResponse, error)
 	// Streams the events that the responding node accepts on a bus from now on, even if no rule matches them: published
 	// events, events from other buses, and scheduled events of rules with targets. This is best effort. Events that

@@ -89,6 +89,8 @@ type FindingsClient interface {
 	//
 	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
 	// cannot be stored yet.
+	//
+	// A denial counts for `RepeatedDenials` even if another account's policy caused it.
 	CreateDetector(ctx context.Context, in *CreateDetectorRequest, opts ...grpc.CallOption) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(ctx context.Context, in *DescribeDetectorRequest, opts ...grpc.CallOption) (*DescribeDetectorResponse, error)
@@ -255,6 +257,8 @@ type FindingsServer interface {
 	//
 	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
 	// cannot be stored yet.
+	//
+	// A denial counts for `RepeatedDenials` even if another account's policy caused it.
 	CreateDetector(context.Context, *CreateDetectorRequest) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(context.Context, *DescribeDetectorRequest) (*DescribeDetectorResponse, error)

@@ -67,6 +67,11 @@ const (
 //
 // To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
 // `"Null": {"bascule:SourceRegion": "false"}`.
+//
+// A change of a link redirects the events that forwarders send through it, so the caller must not be denied reading
+// their buses. This includes buses of other accounts, for which only the caller's identity policies are evaluated.
+//
+// The receiver recognizes a repeated event only among the last 65,536 that one forwarder sent from one shard group.
 type RegionLinksClient interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
 	//
@@ -361,6 +366,11 @@ func (c *regionLinksClient) GetRegionAcceptanceStatus(ctx context.Context, in *G
 //
 // To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
 // `"Null": {"bascule:SourceRegion": "false"}`.
+//
+// A change of a link redirects the events that forwarders send through it, so the caller must not be denied reading
+// their buses. This includes buses of other accounts, for which only the caller's identity policies are evaluated.
+//
+// The receiver recognizes a repeated event only among the last 65,536 that one forwarder sent from one shard group.
 type RegionLinksServer interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
 	//

@@ -57,6 +57,8 @@ type SchedulesClient interface {
 	//
 	// Also needs `iam:PassRole` on the target's role, and all that PutTargets needs for the target, except an `Allow` on
 	// the dead-letter queue. A target bus is checked with the schedule's source and detail type.
+	//
+	// A retry with the same request id never recreates a one-time schedule that has run and deleted itself.
 	CreateSchedule(ctx context.Context, in *CreateScheduleRequest, opts ...grpc.CallOption) (*CreateScheduleResponse, error)
 	// Returns a schedule with its next due times.
 	DescribeSchedule(ctx context.Context, in *DescribeScheduleRequest, opts ...grpc.CallOption) (*DescribeScheduleResponse, error)
@@ -66,6 +68,8 @@ type SchedulesClient interface {
 	//
 	// - The call needs the same permissions on the new target and its role as CreateSchedule.
 	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	//
+	// If two different updates share a request id, both are applied.
 	UpdateSchedule(ctx context.Context, in *UpdateScheduleRequest, opts ...grpc.CallOption) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
 	//
@@ -221,6 +225,8 @@ type SchedulesServer interface {
 	//
 	// Also needs `iam:PassRole` on the target's role, and all that PutTargets needs for the target, except an `Allow` on
 	// the dead-letter queue. A target bus is checked with the schedule's source and detail type.
+	//
+	// A retry with the same request id never recreates a one-time schedule that has run and deleted itself.
 	CreateSchedule(context.Context, *CreateScheduleRequest) (*CreateScheduleResponse, error)
 	// Returns a schedule with its next due times.
 	DescribeSchedule(context.Context, *DescribeScheduleRequest) (*DescribeScheduleResponse, error)
@@ -230,6 +236,8 @@ type SchedulesServer interface {
 	//
 	// - The call needs the same permissions on the new target and its role as CreateSchedule.
 	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	//
+	// If two different updates share a request id, both are applied.
 	UpdateSchedule(context.Context, *UpdateScheduleRequest) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
 	//

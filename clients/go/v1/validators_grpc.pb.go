@@ -44,6 +44,12 @@ const (
 // Replays, resends and redrives of failed deliveries are not validated, because the bus has accepted those events
 // before. Bascule's own events are not validated either: scheduled rules, alarms, audit records and its findings. To be
 // sure that a put through another node sees a change, pass the change's `control_index` as `min_control_index`.
+//
+// A settings folder pins a version by its content, in `PinnedSchema`. If no stored version has that content and the
+// folder defines the schema, `bascule apply` first adds the pinned content as a version, and then adds the schema's
+// current content as the newest. Between these two steps, validators without a pin use the pinned content. If `apply`
+// is interrupted, run it again. For a schema of another account, write `SchemaVersion: NUMBER` instead of
+// `PinnedSchema`.
 type ValidatorsClient interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
 	//
@@ -141,6 +147,12 @@ func (c *validatorsClient) ListValidators(ctx context.Context, in *ListValidator
 // Replays, resends and redrives of failed deliveries are not validated, because the bus has accepted those events
 // before. Bascule's own events are not validated either: scheduled rules, alarms, audit records and its findings. To be
 // sure that a put through another node sees a change, pass the change's `control_index` as `min_control_index`.
+//
+// A settings folder pins a version by its content, in `PinnedSchema`. If no stored version has that content and the
+// folder defines the schema, `bascule apply` first adds the pinned content as a version, and then adds the schema's
+// current content as the newest. Between these two steps, validators without a pin use the pinned content. If `apply`
+// is interrupted, run it again. For a schema of another account, write `SchemaVersion: NUMBER` instead of
+// `PinnedSchema`.
 type ValidatorsServer interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
 	//

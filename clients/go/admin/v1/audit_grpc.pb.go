@@ -141,6 +141,19 @@ type AuditClient interface {
 	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
 	//
 	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
+	//
+	// Events that reach a bus or queue without a call of their own are counted in summary records. A node writes the
+	// first summary about a second after a source's first event, and then one every ten minutes. A retried event can be
+	// counted twice, and a crash loses the counts that were not yet written. While the audit log is full, the summaries
+	// wait, but events are still accepted. A summary's `userIdentity` has the type `AWSService`, its `principalId` is the
+	// principal that was authorized, and its `origin` is the rule or other source of the events. Summaries of denied
+	// events are in the management log, and the others are in the data log.
+	//
+	// A node that has lost part of its newest audit file waits at its start for a majority of nodes to offer their
+	// copies, and then up to 30 seconds for the others. A node that has lost a whole log waits for all nodes.
+	// `audit.copy_wait_s` limits both waits.
+	//
+	// A summary of events that reach a bus or queue belongs to the receiving account.
 	LookupEvents(ctx context.Context, in *LookupEventsRequest, opts ...grpc.CallOption) (*LookupEventsResponse, error)
 	// Streams matching records from all nodes as they are written. The first response has no records, and means that the
 	// tail has started. Each node is checked four times a second, and records are ordered only within a node. A record
@@ -301,6 +314,19 @@ type AuditServer interface {
 	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
 	//
 	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
+	//
+	// Events that reach a bus or queue without a call of their own are counted in summary records. A node writes the
+	// first summary about a second after a source's first event, and then one every ten minutes. A retried event can be
+	// counted twice, and a crash loses the counts that were not yet written. While the audit log is full, the summaries
+	// wait, but events are still accepted. A summary's `userIdentity` has the type `AWSService`, its `principalId` is the
+	// principal that was authorized, and its `origin` is the rule or other source of the events. Summaries of denied
+	// events are in the management log, and the others are in the data log.
+	//
+	// A node that has lost part of its newest audit file waits at its start for a majority of nodes to offer their
+	// copies, and then up to 30 seconds for the others. A node that has lost a whole log waits for all nodes.
+	// `audit.copy_wait_s` limits both waits.
+	//
+	// A summary of events that reach a bus or queue belongs to the receiving account.
 	LookupEvents(context.Context, *LookupEventsRequest) (*LookupEventsResponse, error)
 	// Streams matching records from all nodes as they are written. The first response has no records, and means that the
 	// tail has started. Each node is checked four times a second, and records are ordered only within a node. A record

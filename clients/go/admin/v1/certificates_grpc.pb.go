@@ -34,6 +34,8 @@ type CertificatesClient interface {
 	// Permanently revokes a certificate issued by the cluster CA. Within seconds, every node rejects it and closes
 	// connections that use it. A node that is down does so before it serves calls again. Certificates from other CAs are
 	// revoked through their revocation lists (`tls.crls`).
+	//
+	// A retry with the same request id never revokes the certificate again.
 	RevokeCertificate(ctx context.Context, in *RevokeCertificateRequest, opts ...grpc.CallOption) (*RevokeCertificateResponse, error)
 	// Lists revoked certificates in order of serial number.
 	ListRevokedCertificates(ctx context.Context, in *ListRevokedCertificatesRequest, opts ...grpc.CallOption) (*ListRevokedCertificatesResponse, error)
@@ -76,6 +78,8 @@ type CertificatesServer interface {
 	// Permanently revokes a certificate issued by the cluster CA. Within seconds, every node rejects it and closes
 	// connections that use it. A node that is down does so before it serves calls again. Certificates from other CAs are
 	// revoked through their revocation lists (`tls.crls`).
+	//
+	// A retry with the same request id never revokes the certificate again.
 	RevokeCertificate(context.Context, *RevokeCertificateRequest) (*RevokeCertificateResponse, error)
 	// Lists revoked certificates in order of serial number.
 	ListRevokedCertificates(context.Context, *ListRevokedCertificatesRequest) (*ListRevokedCertificatesResponse, error)

@@ -126,6 +126,22 @@ type QuotasClient interface {
 	// If a write to one shard group is slow, the node sends new puts to other shard groups. Events with an ordering key
 	// or client token, and messages to FIFO queues, cannot go to another shard group. The puts in the slow write can
 	// fail with OUTCOME_UNKNOWN, which means that they may have been stored.
+	//
+	// Shares of the disk apply only while free space is below `storage.warn_free` on two nodes, or on any node of a
+	// cluster with one or two. An account above its share is then treated as if it had reached its quota of stored bytes,
+	// but the error is `STORAGE_FULL`.
+	//
+	// Audit records of management calls are never deleted before they expire, so an account that exceeds its share of
+	// that log stays throttled. To end this, grow the disk or lower `audit.management_retention_days`.
+	//
+	// When the history or the audit log of data calls is full, its oldest file is deleted. Records that fit in their
+	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each
+	// counts with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk
+	// for up to twice the retention period. If records are deleted before they are exported, the next export cannot be
+	// verified against an earlier one.
+	//
+	// Deduplication ids need space on each replica. At 2,000 webhooks per second, the ids of one day take an estimated 17
+	// GB of disk and 300 MB of memory.
 	DescribeQuotaUsage(ctx context.Context, in *DescribeQuotaUsageRequest, opts ...grpc.CallOption) (*DescribeQuotaUsageResponse, error)
 }
 
@@ -276,6 +292,22 @@ type QuotasServer interface {
 	// If a write to one shard group is slow, the node sends new puts to other shard groups. Events with an ordering key
 	// or client token, and messages to FIFO queues, cannot go to another shard group. The puts in the slow write can
 	// fail with OUTCOME_UNKNOWN, which means that they may have been stored.
+	//
+	// Shares of the disk apply only while free space is below `storage.warn_free` on two nodes, or on any node of a
+	// cluster with one or two. An account above its share is then treated as if it had reached its quota of stored bytes,
+	// but the error is `STORAGE_FULL`.
+	//
+	// Audit records of management calls are never deleted before they expire, so an account that exceeds its share of
+	// that log stays throttled. To end this, grow the disk or lower `audit.management_retention_days`.
+	//
+	// When the history or the audit log of data calls is full, its oldest file is deleted. Records that fit in their
+	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each
+	// counts with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk
+	// for up to twice the retention period. If records are deleted before they are exported, the next export cannot be
+	// verified against an earlier one.
+	//
+	// Deduplication ids need space on each replica. At 2,000 webhooks per second, the ids of one day take an estimated 17
+	// GB of disk and 300 MB of memory.
 	DescribeQuotaUsage(context.Context, *DescribeQuotaUsageRequest) (*DescribeQuotaUsageResponse, error)
 	mustEmbedUnimplementedQuotasServer()
 }

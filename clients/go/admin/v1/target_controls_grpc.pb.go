@@ -57,6 +57,8 @@ type TargetControlsClient interface {
 	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
 	//     the target is a bus, the caller must not be denied any event there.
 	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
+	//
+	// The CLI retries this call only if it knows that the first attempt had no effect.
 	TestTarget(ctx context.Context, in *TestTargetRequest, opts ...grpc.CallOption) (*TestTargetResponse, error)
 	// Makes a stored event pending again for one target, with a new delivery id. It searches the bus's dead letters,
 	// pending events and archives, as far as the caller may read them, and fails with RESOURCE_NOT_FOUND if none has the
@@ -70,6 +72,8 @@ type TargetControlsClient interface {
 	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
 	//
 	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
+	//
+	// The CLI retries this call only if it knows that the first attempt had no effect.
 	ResendEvent(ctx context.Context, in *ResendEventRequest, opts ...grpc.CallOption) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
 	//
@@ -216,6 +220,8 @@ type TargetControlsServer interface {
 	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
 	//     the target is a bus, the caller must not be denied any event there.
 	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
+	//
+	// The CLI retries this call only if it knows that the first attempt had no effect.
 	TestTarget(context.Context, *TestTargetRequest) (*TestTargetResponse, error)
 	// Makes a stored event pending again for one target, with a new delivery id. It searches the bus's dead letters,
 	// pending events and archives, as far as the caller may read them, and fails with RESOURCE_NOT_FOUND if none has the
@@ -229,6 +235,8 @@ type TargetControlsServer interface {
 	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
 	//
 	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
+	//
+	// The CLI retries this call only if it knows that the first attempt had no effect.
 	ResendEvent(context.Context, *ResendEventRequest) (*ResendEventResponse, error)
 	// Checks a target without sending an event, and reports the state of its deliveries.
 	//
