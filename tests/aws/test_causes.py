@@ -47,7 +47,9 @@ def explained(daemon, bus):
 
     def answer():
         found = daemon.bascule("event", "explain", event, "--bus", bus)
-        return found["Outcome"] != "PENDING" and found
+        # Until the history has the attempt, only the code of its error is known.
+        has_only_code = re.search(r"Last error: [A-Z_]+\.$", found["Summary"])
+        return found["Outcome"] != "PENDING" and not has_only_code and found
 
     return eventually(answer)
 
