@@ -138,9 +138,6 @@ pub const SESSION_DEFAULT_SECONDS: u32 = 3_600;
 /// Maximum duration of a session assumed from another session (role chaining).
 pub const SESSION_CHAINED_LIMIT_SECONDS: u32 = 3_600;
 
-/// Maximum identities or buses that a rate limiter tracks. Entries idle for a second are evicted.
-pub const RATES_LIMIT_KEYS: usize = 65_536;
-
 /// A client certificate is reported if it expires within this time.
 pub const EXPIRY_WARNING_SECONDS: i64 = 30 * 86_400;
 /// For a short-lived certificate, the warning period is its lifetime divided by this.

@@ -21,6 +21,7 @@ pub mod payload_crypto;
 pub mod put;
 pub mod queue_space;
 pub mod quotas;
+pub mod rate_limits;
 pub mod replay_envelope;
 pub mod stamp;
 pub mod steps;

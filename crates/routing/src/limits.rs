@@ -51,3 +51,6 @@ pub const DELIVERY_TOKEN_KEPT_MS: u64 = 15 * 60 * 1_000;
 pub const CLOSED_ATTEMPT_KEPT_MS: u64 = 15 * 60 * 1_000;
 /// How long after the upgrade that enables them no attempt is resolved, because it may not have been recorded.
 pub const RESOLVE_AFTER_UPGRADE_MS: u64 = 3 * 60 * 1_000;
+
+/// Maximum identities or buses that a rate limiter tracks. Entries idle for a second are evicted.
+pub const RATES_LIMIT_KEYS: usize = 65_536;

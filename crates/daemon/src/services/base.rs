@@ -10,7 +10,6 @@ use bascule_delivery::leadership::Leadership;
 use bascule_findings::Responder;
 use bascule_ingress::audit::Auditor;
 use bascule_ingress::key_status::KeyStatus;
-use bascule_ingress::stack::BusRates;
 use bascule_model::ambient::TaskKind;
 use bascule_model::uid::GroupId;
 use bascule_pki::peering::PeerTls;
@@ -22,6 +21,7 @@ use bascule_replication::leader_router::LeaderRouter;
 use bascule_replication::raft::Peer;
 use bascule_replication::survivor::StoredReplicas;
 use bascule_routing::put::{EventPublisher, SharedCapacities};
+use bascule_routing::rate_limits::BusRates;
 use bascule_routing::steps::{CommitReporter, Steps};
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::query::LeaderQueries;
@@ -144,7 +144,7 @@ impl BaseServices {
             view_store,
             leaders,
             put: Arc::new(put),
-            bus_rates: Arc::new(bascule_ingress::stack::BusRates::new(settings.limits.bus_events_per_second)),
+            bus_rates: Arc::new(BusRates::new(settings.limits.bus_events_per_second)),
             peer: peer_setup.peer_address,
             key_status: KeyStatus::new(Arc::clone(&air.clock)),
             peer_tls: peer_setup.tls,

@@ -14,11 +14,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::Mutex;
 
-use bascule_ingress::stack::BusRates;
 use bascule_model::ambient::Clock;
 use bascule_model::id::EventId;
 use bascule_routing::error::EntryError;
 use bascule_routing::put::{EventPublisher, Transfer, Transferred};
+use bascule_routing::rate_limits::BusRates;
 use bascule_statemachine::codec::shard::{Origin, OriginKind};
 use bascule_view::View;
 use bascule_view::regions::{Acceptance, Side};

@@ -19,9 +19,9 @@ use bascule_model::name::AccountId;
 use bascule_model::time::BootMillis;
 use bascule_permissions::operation::Operation;
 use bascule_routing::put::Lag;
+use bascule_routing::rate_limits::KeyedRateLimiter;
 
 use crate::limits::{LAGGING_ACCOUNT_KIB_PER_SECOND, PUT_CALL_COST_BYTES};
-use crate::stack::rate_limits::KeyedRateLimiter;
 
 use open_puts::{OpenPut, OpenPuts};
 

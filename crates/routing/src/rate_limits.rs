@@ -11,7 +11,7 @@ use crate::limits::RATES_LIMIT_KEYS;
 
 /// A rate limiter with one token bucket per key.
 #[derive(Debug)]
-pub(super) struct KeyedRateLimiter<K> {
+pub struct KeyedRateLimiter<K> {
     /// 0 means unlimited.
     per_second: u32,
     buckets: Mutex<Buckets<K>>,
@@ -19,7 +19,8 @@ pub(super) struct KeyedRateLimiter<K> {
 
 impl<K: Eq + Hash> KeyedRateLimiter<K> {
     /// Allows `per_second` for each key; 0 means unlimited.
-    pub(super) fn new(per_second: u32) -> Self {
+    #[must_use]
+    pub fn new(per_second: u32) -> Self {
         Self { per_second, buckets: Mutex::new(Buckets::new(RATES_LIMIT_KEYS)) }
     }
 
@@ -27,7 +28,7 @@ impl<K: Eq + Hash> KeyedRateLimiter<K> {
     ///
     /// # Errors
     /// Fails with the time to wait if the bucket has too few tokens.
-    pub(super) fn take(&self, key: K, count: u32, now: BootMillis) -> Result<(), Duration> {
+    pub fn take(&self, key: K, count: u32, now: BootMillis) -> Result<(), Duration> {
         if self.per_second == 0 {
             return Ok(());
         }
@@ -37,7 +38,7 @@ impl<K: Eq + Hash> KeyedRateLimiter<K> {
 
 /// The rate limit of each bus, by ARN. Puts and transfers from other regions share it.
 #[derive(Debug)]
-pub struct BusRates(pub(super) KeyedRateLimiter<String>);
+pub struct BusRates(pub KeyedRateLimiter<String>);
 
 impl BusRates {
     /// Allows `per_second` events on each bus; 0 means unlimited.
