@@ -129,7 +129,8 @@ fn quote_all(text: &mut String, values: &[String]) {
     text.push(']');
 }
 
-fn quote(text: &mut String, value: &str) {
+/// Appends `value` as a JSON string.
+pub fn quote(text: &mut String, value: &str) {
     if value.bytes().any(|byte| byte < b' ' || byte == b'"' || byte == b'\\') {
         text.push_str(&serde_json::Value::from(value).to_string());
     } else {

@@ -4,6 +4,7 @@
 //! Out: whether they were written.
 //! Never: plain text without a permit.
 
+mod render;
 pub mod store;
 
 use std::io;

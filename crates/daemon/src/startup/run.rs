@@ -568,7 +568,7 @@ impl NodeRun<'_> {
             }
         }
         if let Some(files) = &started.bootstrap.files {
-            files.reopen();
+            files.folder.reopen();
         }
         started.bootstrap.must_reopen_logs.store(true, Ordering::Relaxed);
         context.notify.ready();

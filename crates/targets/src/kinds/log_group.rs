@@ -114,7 +114,8 @@ impl Invoker for LogInvoker {
             let has_key = invocation.payload.had_customer_key || view.keys.own_key(lane.bus).is_some();
             let permit = self.0.log.output().permit(view, has_key);
             let Some(permit) = permit.filter(|_| log_groups::of_arn(view, &target.arn).is_none()) else {
-                return self.store((lane, &target.arn), &invocation).await;
+                // Unboxed, this large future would be copied for each plain line too.
+                return Box::pin(self.store((lane, &target.arn), &invocation)).await;
             };
             let trace = invocation.payload.trace();
             let line = Line {

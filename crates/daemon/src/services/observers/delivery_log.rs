@@ -31,6 +31,7 @@ use crate::process::error::{Error, file};
 use crate::process::runtimes::Runtimes;
 use crate::process::system::Env;
 use crate::services::bootstrap::Bootstrap;
+use crate::services::log_folder::open_file;
 use crate::services::log_target::{self, FileSink};
 use crate::telemetry::line::stamp;
 
@@ -118,7 +119,7 @@ struct NodeOutputs {
 
 impl NodeOutputs {
     fn reopen(&mut self) {
-        self.groups.iter().for_each(FileSink::reopen);
+        self.groups.iter().for_each(|files| files.folder.reopen());
         self.file.iter_mut().for_each(|file| file.open = None);
     }
 
@@ -153,7 +154,7 @@ impl NodeOutputs {
             )
         });
         match &self.groups {
-            Some(files) => files.append_unsynced(account, group, &lines.collect::<String>()),
+            Some(files) => files.folder.append_unsynced(account, group, &lines.collect::<String>()),
             None => lines.try_for_each(|line| io::stderr().lock().write_all(line.as_bytes())),
         }
     }
@@ -239,13 +240,13 @@ impl LogFile {
         }
         // Opening a named pipe would wait for its reader.
         let is_pipe = path.metadata().is_ok_and(|it| std::os::unix::fs::FileTypeExt::is_fifo(&it.file_type()));
-        let open = (!is_pipe).then(|| log_target::open_file(path)).transpose().map_err(file("opened", path))?;
+        let open = (!is_pipe).then(|| open_file(path)).transpose().map_err(file("opened", path))?;
         Ok(Self { path: absolute, open })
     }
 
     /// After a failed write it is opened again, which ends a partial line.
     fn append(&mut self, records: &[Record]) -> io::Result<()> {
-        let mut open = self.open.take().map_or_else(|| log_target::open_file(&self.path), Ok)?;
+        let mut open = self.open.take().map_or_else(|| open_file(&self.path), Ok)?;
         let lines: String = records.iter().flat_map(|record| [record.text.as_str(), "\n"]).collect();
         open.write_all(lines.as_bytes())?;
         self.open = Some(open);
