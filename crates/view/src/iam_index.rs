@@ -91,7 +91,7 @@ impl IamIndex {
     #[must_use]
     pub fn path(&self, account: AccountId) -> Option<String> {
         let organization = self.organization.as_ref()?;
-        let mut path = format!("{}/{}/", organization.id, organization.root);
+        let mut path = [&organization.id, "/", &organization.root, "/"].concat();
         for unit in self.units_above(account)? {
             path.push_str(&unit.id);
             path.push('/');

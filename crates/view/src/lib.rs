@@ -37,7 +37,7 @@ pub mod stored_fields;
 pub mod transform;
 pub mod validators;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bascule_model::fault::{Fault, Kind};
@@ -101,8 +101,8 @@ pub struct View {
     touched: BTreeSet<(Uid, Arc<str>)>,
     /// Buses whose matchers changed since the last call to `merges`.
     unsettled: BTreeSet<Uid>,
-    /// Each rule's bus and name.
-    rules: Map<Uid, (Uid, Arc<str>)>,
+    /// The rules of all buses, because each event needs its own several times. Only `set_rule` inserts.
+    rules: Map<Uid, PlacedRule>,
     /// The rules that have a schedule, indexed separately because they are rare.
     scheduled: Map<Uid, ()>,
     lanes: Map<Uid, Arc<Lane>>,
@@ -115,6 +115,14 @@ pub struct View {
     queues: Map<Uid, Arc<Queue>>,
     queue_names: Map<(AccountId, String), Uid>,
     deleted: Map<Uid, Arc<Tombstone>>,
+}
+
+/// A rule, with its bus and its name there.
+#[derive(Debug, Clone)]
+struct PlacedRule {
+    bus: Uid,
+    name: Arc<str>,
+    rule: Arc<Rule>,
 }
 
 impl View {
@@ -338,26 +346,37 @@ impl View {
 
     fn put_rule(&mut self, row: RuleRow) {
         let (uid, bus_uid) = (Uid(row.uid), Uid(row.bus_uid));
-        let Some(bus) = self.buses.get_mut(&bus_uid) else { return };
+        let Some(bus) = self.buses.get(&bus_uid) else { return };
         let Some(rule) = Rule::from_row(row, bus) else {
             tracing::error!(%uid, "ignoring a rule that this build cannot read; upgrade this node");
             return;
         };
-        let key: Arc<str> = rule.name.as_str().into();
-        self.rules.insert(uid, (bus_uid, Arc::clone(&key)));
         match rule.schedule {
             Some(_) => self.scheduled.insert(uid, ()),
             None => self.scheduled.remove(&uid),
         };
-        self.touched.insert((bus_uid, Arc::clone(&key)));
-        Arc::make_mut(bus).rules.insert(key, Arc::new(rule));
+        let name: Arc<str> = rule.name.as_str().into();
+        self.touched.insert((bus_uid, Arc::clone(&name)));
+        self.set_rule(PlacedRule { bus: bus_uid, name, rule: Arc::new(rule) });
+    }
+
+    /// Stores a rule in its bus and under its uid.
+    fn set_rule(&mut self, placed: PlacedRule) {
+        let Some(bus) = self.buses.get_mut(&placed.bus) else { return };
+        Arc::make_mut(bus).rules.insert(Arc::clone(&placed.name), Arc::clone(&placed.rule));
+        self.rules.insert(placed.rule.uid, placed);
+    }
+
+    fn change_targets(&mut self, rule: Uid, change: impl FnOnce(&mut BTreeMap<String, Arc<Lane>>)) {
+        let Some(mut placed) = self.rules.get(&rule).cloned() else { return };
+        change(&mut Arc::make_mut(&mut placed.rule).targets);
+        self.touched.insert((placed.bus, Arc::clone(&placed.name)));
+        self.set_rule(placed);
     }
 
     fn put_target(&mut self, row: TargetRow) {
         let (uid, rule_uid) = (Uid(row.uid), Uid(row.rule_uid));
-        let Some((bus_uid, rule_name)) = self.rules.get(&rule_uid) else {
-            return;
-        };
+        let Some(bus) = self.placed_rule(rule_uid).map(|placed| placed.bus) else { return };
         let read = |target: Target| {
             let transform = Transform::compile(target.id.as_str(), &target.input)?;
             Ok::<_, Fault>((target, transform))
@@ -376,7 +395,7 @@ impl View {
         let lane = Arc::new(Lane {
             uid,
             rule: rule_uid,
-            bus: *bus_uid,
+            bus,
             created_at,
             target,
             transform,
@@ -386,11 +405,8 @@ impl View {
             tested,
             changed: Millis(row.changed_ms),
         });
-        if let Some(rule) = self.buses.get_mut(bus_uid).and_then(|bus| Arc::make_mut(bus).rules.get_mut(rule_name)) {
-            Arc::make_mut(rule).targets.insert(id, Arc::clone(&lane));
-            self.lanes.insert(uid, lane);
-            self.touched.insert((*bus_uid, Arc::clone(rule_name)));
-        }
+        self.change_targets(rule_uid, |targets| drop(targets.insert(id, Arc::clone(&lane))));
+        self.lanes.insert(uid, lane);
     }
 
     fn delete(&mut self, kind: Kind, uid: Uid) {
@@ -401,7 +417,7 @@ impl View {
                 }
             }
             Kind::Rule => {
-                if let Some((bus_uid, name)) = self.rules.remove(&uid)
+                if let Some(PlacedRule { bus: bus_uid, name, .. }) = self.rules.remove(&uid)
                     && let Some(bus) = self.buses.get_mut(&bus_uid)
                 {
                     Arc::make_mut(bus).rules.remove(&name);
@@ -410,13 +426,8 @@ impl View {
                 }
             }
             Kind::Target => {
-                if let Some(lane) = self.lanes.remove(&uid)
-                    && let Some((bus_uid, name)) = self.rules.get(&lane.rule)
-                    && let Some(bus) = self.buses.get_mut(bus_uid)
-                    && let Some(rule) = Arc::make_mut(bus).rules.get_mut(name)
-                {
-                    Arc::make_mut(rule).targets.remove(lane.target.id.as_str());
-                    self.touched.insert((*bus_uid, Arc::clone(name)));
+                if let Some(lane) = self.lanes.remove(&uid) {
+                    self.change_targets(lane.rule, |targets| drop(targets.remove(lane.target.id.as_str())));
                 }
             }
             Kind::Connection => {

@@ -1,4 +1,6 @@
 //! Looks up resources in a view by name, uid or ARN.
+//!
+//! This crate is optimized for size, so the lookups that each event needs are inlined into their callers.
 
 use std::sync::Arc;
 
@@ -11,7 +13,7 @@ use bascule_statemachine::codec::control::AccountQuotas;
 use bascule_statemachine::control::destination;
 
 use crate::persistent::Map;
-use crate::{Bus, Connection, Lane, Queue, Resource, Rule, Tombstone, View};
+use crate::{Bus, Connection, Lane, PlacedRule, Queue, Resource, Rule, Tombstone, View};
 
 impl View {
     /// The accounts that share the cluster.
@@ -35,6 +37,7 @@ impl View {
 
     /// The bus of this uid.
     #[must_use]
+    #[inline]
     pub fn bus_by_uid(&self, uid: Uid) -> Option<&Arc<Bus>> {
         self.buses.get(&uid)
     }
@@ -52,22 +55,25 @@ impl View {
     /// Returns all enabled rules that have a schedule, with their buses.
     pub fn scheduled(&self) -> impl Iterator<Item = (&Arc<Bus>, &Arc<Rule>)> {
         let placed = self.scheduled.iter().filter_map(|(uid, ())| self.rules.get(uid));
-        let rules = placed.filter_map(|(bus, name)| {
-            let bus = self.buses.get(bus)?;
-            Some((bus, bus.rules.get(name)?))
-        });
+        let rules = placed.filter_map(|placed| Some((self.buses.get(&placed.bus)?, &placed.rule)));
         rules.filter(|(_, rule)| rule.settings.state.is_on())
     }
 
     /// The rule of this uid.
     #[must_use]
+    #[inline]
     pub fn rule(&self, uid: Uid) -> Option<&Arc<Rule>> {
-        let (bus, name) = self.rules.get(&uid)?;
-        self.buses.get(bus)?.rules.get(name)
+        self.placed_rule(uid).map(|placed| &placed.rule)
+    }
+
+    #[inline]
+    pub(crate) fn placed_rule(&self, uid: Uid) -> Option<&PlacedRule> {
+        self.rules.get(&uid).filter(|placed| self.buses.contains_key(&placed.bus))
     }
 
     /// The target of this uid.
     #[must_use]
+    #[inline]
     pub fn lane(&self, uid: Uid) -> Option<&Arc<Lane>> {
         self.lanes.get(&uid)
     }

@@ -20,7 +20,7 @@ use bascule_statemachine::codec::control::schedules::GROUP_KIND;
 
 use crate::persistent::Map;
 use crate::transform::Transform;
-use crate::{Bus, Lane, Rule, View, target_of};
+use crate::{Bus, Lane, PlacedRule, Rule, View, target_of};
 
 /// The name of the hidden bus in metrics. No other bus can have it, because of its slash.
 const BUS_NAME: &str = "aws.scheduler/runs";
@@ -46,8 +46,7 @@ impl View {
     /// Returns the name of the group whose schedules use this lane.
     #[must_use]
     pub fn schedule_group_of(&self, lane: &Lane) -> Option<&str> {
-        let (_, name) = self.rules.get(&lane.rule).filter(|_| lane.is_of_schedules())?;
-        name.split('/').next()
+        self.rules.get(&lane.rule).filter(|_| lane.is_of_schedules())?.name.split('/').next()
     }
 
     /// Returns the ARN of a group of schedules, which need not exist.
@@ -73,7 +72,7 @@ impl View {
     /// Returns the lanes whose last schedule left at `time` or earlier.
     pub fn lanes_unused_since(&self, time: Millis) -> impl Iterator<Item = LaneName> {
         self.unused_lanes.iter().filter(move |(_, since)| **since <= time).filter_map(|(uid, _)| {
-            let (bus, name) = self.rules.get(uid)?;
+            let PlacedRule { bus, name, .. } = self.rules.get(uid)?;
             Some(LaneName { account: bus.counter(), name: name.to_string() })
         })
     }
@@ -96,9 +95,9 @@ impl View {
         if self.lanes.contains_key(&uid) {
             return Some(());
         }
-        let mut bus = match self.buses.get(&schedule_bus_uid(account)) {
-            Some(bus) => Bus::clone(bus),
-            None => self.new_schedule_bus(account)?,
+        let bus = match self.buses.get(&schedule_bus_uid(account)) {
+            Some(bus) => Arc::clone(bus),
+            None => Arc::new(self.new_schedule_bus(account)?),
         };
         let mut target = target_of(stored.target.as_ref()?).ok()?;
         // The data of a CloudEvent is then the schedule's input, and not the detail of the run's event.
@@ -119,11 +118,11 @@ impl View {
             tested: Millis(0),
             changed: Millis(0),
         };
-        let (lane, key) = (Arc::new(lane), Arc::<str>::from(row.name.as_str()));
-        bus.rules.insert(Arc::clone(&key), Arc::new(hidden_rule(&bus, &row.name, &lane)?));
-        self.rules.insert(uid, (bus.uid, key));
+        let (lane, bus_uid) = (Arc::new(lane), bus.uid);
+        let rule = Arc::new(hidden_rule(&bus, &row.name, &lane)?);
         self.lanes.insert(uid, lane);
-        self.buses.insert(bus.uid, Arc::new(bus));
+        self.buses.insert(bus_uid, bus);
+        self.set_rule(PlacedRule { bus: bus_uid, name: row.name.as_str().into(), rule });
         Some(())
     }
 
@@ -159,11 +158,11 @@ impl View {
 
     /// Does nothing for the uid of any other resource.
     pub(super) fn delete_schedule_lane(&mut self, uid: Uid) {
-        let Some((bus_uid, key)) = self.rules.remove(&uid) else { return };
+        let Some(PlacedRule { bus: bus_uid, name, .. }) = self.rules.remove(&uid) else { return };
         self.lanes.remove(&uid);
         self.unused_lanes.remove(&uid);
         let Some(bus) = self.buses.get_mut(&bus_uid) else { return };
-        Arc::make_mut(bus).rules.remove(&key);
+        Arc::make_mut(bus).rules.remove(&name);
         if bus.rules.is_empty() {
             self.buses.remove(&bus_uid);
         }
