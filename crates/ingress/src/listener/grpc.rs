@@ -91,8 +91,9 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
     let auditor = Arc::clone(stack.auditor());
     let (health, health_service) = health_reporter();
     set_health(&health, ServingStatus::Serving).await;
-    let standard_services = Routes::new(health_service).add_service(reflection()?).into_axum_router();
-    let router = Server::builder()
+    let standard_services = Routes::new(health_service).add_service(reflection()?);
+    let routes = ApiRoutes::new(&crate::routes::Routes::new(&stack, &services), standard_services);
+    let server = Server::builder()
         .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
         .http2_max_header_list_size(HEADERS_LIMIT_BYTES)
         .http2_max_pending_accept_reset_streams(Some(CONNECTION_LIMIT_RESETS_PENDING))
@@ -103,17 +104,15 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
         .http2_keepalive_timeout(Some(Duration::from_millis(KEEPALIVE_LIMIT_MS)))
         .timeout(Duration::from_millis(ARRIVAL_LIMIT_MS))
         .layer(layer_fn(move |inner| Audited { inner, auditor: Arc::clone(&auditor) }))
-        .layer(MapResponseLayer::new(transport_errors::add_reason))
-        .add_routes(
-            standard_services.fallback_service(ApiRoutes::new(&crate::routes::Routes::new(&stack, &services))).into(),
-        );
+        .layer(MapResponseLayer::new(transport_errors::add_reason));
     let (alive, mut ended) = mpsc::channel::<Infallible>(1);
     let stopping = stop.clone();
     // Use one server per connection, because tonic can only drain all of a server's connections together.
     let serve_connection =
         move |secured: ClientTlsConnection, gone: ClosedReceiver, drain: &DrainSignal| -> PortFuture<'static, ()> {
-            let (router, alive, retired, mut stop) =
-                (router.clone(), alive.clone(), drain.triggered(), stopping.clone());
+            let (server, mut routes, alive, retired, mut stop) =
+                (server.clone(), routes.clone(), alive.clone(), drain.triggered(), stopping.clone());
+            routes.open_calls = secured.open_calls();
             let parting = async move {
                 tokio::select! {
                     () = retired => {}
@@ -123,7 +122,7 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
             let end = stream::once(gone).filter_map(|_| ready(None));
             let incoming = stream::iter([Ok::<_, io::Error>(secured)]).chain(end);
             Box::pin(async move {
-                if let Err(error) = router.serve_with_incoming_shutdown(incoming, parting).await {
+                if let Err(error) = server.serve_with_incoming_shutdown(routes, incoming, parting).await {
                     tracing::warn!(%error, "failed to serve a client connection");
                 }
                 drop(alive);

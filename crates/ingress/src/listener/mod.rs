@@ -23,6 +23,7 @@ pub(crate) mod request;
 mod routes;
 mod tls_connection;
 mod transport_errors;
+mod write_delay;
 
 pub(crate) use abort::AbortSignal;
 pub(crate) use connection_shares::ConnectionShare;

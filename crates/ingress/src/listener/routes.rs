@@ -5,13 +5,12 @@
 use std::any::Any;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::StreamExt;
 use tonic::body::Body;
-use tonic::codegen::{Body as HttpBody, StdError};
 use tonic::server::Grpc;
 use tonic::{Request, Response, Status, Streaming};
 use tower::{Service, service_fn};
@@ -32,22 +31,26 @@ pub(super) fn service_names() -> impl Iterator<Item = &'static str> {
     METHODS.chunk_by(|one, next| one.0 == next.0).map(|methods| methods[0].0)
 }
 
-/// Serves all methods of the API, and answers any other path with `UNIMPLEMENTED`.
+/// Serves all methods of the API.
 #[derive(Clone)]
 pub(super) struct ApiRoutes {
     by_path: Arc<BTreeMap<String, Method>>,
+    /// Health checks and reflection. It answers any other path with `UNIMPLEMENTED`.
+    standard: tonic::service::Routes,
+    /// Each unary call holds an upgrade of it until its response is ready.
+    pub(super) open_calls: Weak<()>,
 }
 
 impl ApiRoutes {
-    pub(super) fn new(routes: &Routes) -> Self {
+    pub(super) fn new(routes: &Routes, standard: tonic::service::Routes) -> Self {
         let paths = METHODS.iter().filter_map(|(service, operation)| {
             Some((format!("/{service}/{}", operation.name()), routes.get(*operation)?.clone()))
         });
-        Self { by_path: Arc::new(paths.collect()) }
+        Self { by_path: Arc::new(paths.collect()), standard: standard.prepare(), open_calls: Weak::new() }
     }
 }
 
-impl<B: HttpBody<Data = Bytes, Error: Into<StdError>> + Send + 'static> Service<http::Request<B>> for ApiRoutes {
+impl Service<http::Request<Body>> for ApiRoutes {
     type Response = http::Response<Body>;
     type Error = Infallible;
     type Future = PortFuture<'static, Result<Self::Response, Infallible>>;
@@ -56,16 +59,17 @@ impl<B: HttpBody<Data = Bytes, Error: Into<StdError>> + Send + 'static> Service<
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let Some(method) = self.by_path.get(request.uri().path()).cloned() else {
-            return Box::pin(std::future::ready(Ok(Status::unimplemented("").into_http())));
-        };
-        serve(method, request.map(Body::new))
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        match self.by_path.get(request.uri().path()) {
+            Some(method) => serve(method.clone(), self.open_calls.upgrade(), request),
+            None => Box::pin(self.standard.call(request)),
+        }
     }
 }
 
 fn serve(
     (handlers, calls): Method,
+    open_call: Option<Arc<()>>,
     request: http::Request<Body>,
 ) -> PortFuture<'static, Result<http::Response<Body>, Infallible>> {
     let mut grpc =
@@ -89,7 +93,10 @@ fn serve(
                     Ok::<_, Status>(Response::new(response.to_bytes()))
                 }
             });
-            Box::pin(async move { Ok(grpc.unary(method, request).await) })
+            Box::pin(async move {
+                let _open_call = open_call;
+                Ok(grpc.unary(method, request).await)
+            })
         }
         Calls::ServerStream(open) => {
             let method = service_fn(move |request: Request<Bytes>| {

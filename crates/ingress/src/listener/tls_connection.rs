@@ -3,8 +3,8 @@
 use std::io;
 use std::net::IpAddr;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -18,6 +18,7 @@ use crate::audit::TlsDetails;
 use crate::listener::connections::{ClientSlot, ConnectionTracker, LiveConnection};
 use crate::listener::drain::DrainSignal;
 use crate::listener::frame_monitor::FrameMonitor;
+use crate::listener::write_delay::WriteDelay;
 use crate::stack::ClientInfo;
 
 /// An established connection, which holds its slot until it closes.
@@ -25,6 +26,7 @@ pub(crate) struct ClientTlsConnection {
     stream: TlsStream,
     from: IpAddr,
     pace: FrameMonitor,
+    delay: WriteDelay,
     live: Arc<LiveConnection>,
     connections: Arc<ConnectionTracker>,
     _slot: ClientSlot,
@@ -44,11 +46,15 @@ impl ClientTlsConnection {
         let (gone, end) = oneshot::channel();
         let live = slot.establish(Some(peer));
         let pace = FrameMonitor::new(connections.now());
-        (Self { stream, from, pace, live, connections, _slot: slot, _gone: gone }, end)
+        (Self { stream, from, pace, delay: WriteDelay::default(), live, connections, _slot: slot, _gone: gone }, end)
     }
 
     pub(super) fn drain_signal(&self) -> &DrainSignal {
         &self.live.drain
+    }
+
+    pub(super) fn open_calls(&self) -> Weak<()> {
+        self.delay.open_calls()
     }
 
     /// Checks received bytes for incomplete frames and floods.
@@ -97,6 +103,7 @@ impl AsyncWrite for ClientTlsConnection {
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         self.live.abort.check(cx)?;
+        ready!(self.delay.poll(cx, bufs));
         Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
     }
 
