@@ -4,6 +4,7 @@
 
 use std::cmp::Ordering;
 use std::sync::Arc;
+use std::sync::atomic::{self, AtomicU32};
 
 use bascule_statemachine::key::{Key, Part};
 use bascule_statemachine::table_ids::Table;
@@ -18,10 +19,9 @@ const VALUE_OVERHEAD_BYTES: usize = 64;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Prefix {
     table: Table,
-    first: u64,
-    /// Whether the second part is an id or a MAC, which sort after numbers and names. `second` is then its start.
-    is_id: bool,
-    second: u64,
+    /// The first parts. Names and ids sort after numbers, so they become the highest number and end the prefix. An id
+    /// adds its start.
+    numbers: [u64; 3],
     /// The number of parts if this is the whole key, and otherwise [`PARTIAL`].
     parts: u8,
 }
@@ -30,19 +30,20 @@ const PARTIAL: u8 = u8::MAX;
 
 impl Prefix {
     fn of(key: &Key) -> Self {
-        if let [Part::Number(first), Part::Bytes(id), ..] = key.parts[..] {
-            let second = (u128::from_be_bytes(id) >> 64) as u64;
-            return Self { table: key.table, first, is_id: true, second, parts: PARTIAL };
+        let mut prefix = Self { table: key.table, numbers: [0; 3], parts: PARTIAL };
+        for (at, part) in key.parts.iter().enumerate().take(prefix.numbers.len()) {
+            prefix.numbers[at] = if let Part::Number(number) = part { *number } else { u64::MAX };
+            if prefix.numbers[at] == u64::MAX {
+                if let (Part::Bytes(id), Some(next)) = (part, prefix.numbers.get_mut(at + 1)) {
+                    *next = (u128::from_be_bytes(*id) >> 64) as u64;
+                }
+                return prefix;
+            }
         }
-        let (first, second, parts) = match key.parts[..] {
-            [] => (0, 0, 0),
-            [Part::Number(first)] => (first, 0, 1),
-            [Part::Number(first), Part::Number(second)] => (first, second, 2),
-            [Part::Number(first), Part::Number(second), ..] => (first, second, PARTIAL),
-            [Part::Number(first), ..] => (first, u64::MAX, PARTIAL),
-            _ => return Self { table: key.table, first: u64::MAX, is_id: true, second: u64::MAX, parts: PARTIAL },
-        };
-        Self { table: key.table, first, is_id: false, second, parts }
+        if key.parts.len() <= prefix.numbers.len() {
+            prefix.parts = key.parts.len() as u8;
+        }
+        prefix
     }
 
     /// Compares two keys by their prefixes, and with `whole_keys` if those do not decide.
@@ -72,11 +73,23 @@ struct Chunk {
     changes: Arc<Vec<Change>>,
 }
 
+/// The chunk that a search last found in a table. Most rows are used in order, so the next is often there too.
+#[derive(Default)]
+struct LastChunk(AtomicU32);
+
+impl Clone for LastChunk {
+    fn clone(&self) -> Self {
+        Self(self.0.load(atomic::Ordering::Relaxed).into())
+    }
+}
+
 /// The new value or the deletion of each changed row.
 #[derive(Clone, Default)]
 pub(super) struct ChangeMap {
     chunks: Vec<Chunk>,
     bytes: usize,
+    /// By table. Tables may share one, because it is only a guess.
+    last_chunks: [LastChunk; 32],
 }
 
 impl ChangeMap {
@@ -88,9 +101,14 @@ impl ChangeMap {
     /// Returns the chunk for `key`, and where the key is or belongs in it.
     fn find(&self, key: &Key) -> (usize, Result<usize, usize>) {
         let wanted = Prefix::of(key);
-        let after =
-            self.chunks.partition_point(|chunk| chunk.prefix.order(&wanted, || chunk.changes[0].key.cmp(key)).is_le());
-        let Some(nth) = after.checked_sub(1) else { return (0, Err(0)) };
+        let is_reached = |chunk: &Chunk| chunk.prefix.order(&wanted, || chunk.changes[0].key.cmp(key)).is_le();
+        let LastChunk(last) = &self.last_chunks[key.table as usize % self.last_chunks.len()];
+        let mut nth = last.load(atomic::Ordering::Relaxed) as usize;
+        if !self.chunks.get(nth).is_some_and(is_reached) || self.chunks.get(nth + 1).is_some_and(is_reached) {
+            let Some(found) = self.chunks.partition_point(is_reached).checked_sub(1) else { return (0, Err(0)) };
+            last.store(found as u32, atomic::Ordering::Relaxed);
+            nth = found;
+        }
         let order = |change: &Change| change.prefix.order(&wanted, || change.key.cmp(key));
         (nth, self.chunks[nth].changes.binary_search_by(order))
     }
@@ -162,18 +180,18 @@ mod tests {
 
     #[test]
     fn prefixes_sort_like_their_keys() {
-        let parts =
-            [Part::Number(0), Part::Number(1), Part::Number(u64::MAX), Part::Bytes([0; 16]), Part::Bytes([255; 16])];
+        let ids = [[0; 16], [255; 16]].map(Part::Bytes);
+        let parts = [&[0, 1, u64::MAX].map(Part::Number)[..], &["name".into()], &ids].concat();
         let mut keys = vec![Key::new(Table::Events, []), Key::new(Table::Refs, [])];
-        for _ in 0..3 {
-            let longer = |key: &Key| parts.clone().map(|part| Key::new(key.table, [&key.parts[..], &[part]].concat()));
-            keys = keys.iter().flat_map(longer).chain(keys.clone()).collect();
+        for _ in 0..4 {
+            let longer = |key: &Key, part: &Part| Key::new(key.table, key.parts.iter().chain([part]).cloned());
+            keys = keys.iter().flat_map(|key| parts.iter().map(|part| longer(key, part))).chain(keys.clone()).collect();
         }
-        for one in &keys {
-            for other in &keys {
-                let order = Prefix::of(one).order(&Prefix::of(other), || one.cmp(other));
-                assert_eq!(order, one.cmp(other), "{one:?} and {other:?}");
-            }
+        keys.sort();
+        // Both orders are transitive, so neighbors are enough.
+        for (one, other) in keys.iter().zip(&keys[1..]).flat_map(|(one, next)| [(one, one), (one, next), (next, one)]) {
+            let order = Prefix::of(one).order(&Prefix::of(other), || one.cmp(other));
+            assert_eq!(order, one.cmp(other), "{one:?} and {other:?}");
         }
     }
 }
