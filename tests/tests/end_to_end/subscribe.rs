@@ -9,13 +9,15 @@ use bascule_api::status::Refusal;
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::subscribe_response::Event;
 use bascule_api::v1::{
-    DeleteQueueRequest, DescribeQueueRequest, QueueMessage, SettledReceipt, SubscribeAck, SubscribeCredit,
-    SubscribeExtend, SubscribeNack, SubscribeRequest, SubscribeResponse, SubscribeStart, SubscriptionState as State,
+    DeleteQueueRequest, DescribeQueueRequest, QueueMessage, ReceiveMessageRequest, SettledReceipt, SubscribeAck,
+    SubscribeCredit, SubscribeExtend, SubscribeNack, SubscribeRequest, SubscribeResponse, SubscribeStart,
+    SubscriptionState as State,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
+use bascule_tests::nodes::{Nodes, Plan};
 use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, stays, until};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
@@ -498,5 +500,35 @@ async fn buffered_messages_outlast_their_timeout_and_return_uncounted() -> Outco
     assert_eq!(codes(&subscription.settled().await?), [""]);
     subscription.close().await?;
     assert_eq!(client.drain("inbox").await?.iter().map(|it| it.receive_count).collect::<Vec<_>>(), [1, 1, 1]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_cut_off_sends_its_consumers_away_before_its_view_expires() -> Outcome {
+    let nodes = Nodes::form(&Plan::zones(3)).await?;
+    let client = nodes.client(2).await?;
+    client.queue("inbox").await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 1, 30).await?;
+    nodes.links().cut_off(2)?;
+    let subscription = async {
+        loop {
+            if let Some(status) = wire.responses.message().await.transpose().context("the stream has ended")?.err() {
+                return Outcome::Ok(status);
+            }
+        }
+    };
+    let receive = async |wait_seconds| {
+        let request = ReceiveMessageRequest { queue_name: "inbox".to_owned(), wait_seconds, ..Default::default() };
+        let call = async || Ok(client.session().queues().receive_message(request.clone()).await.err());
+        until("a receive fails", WAIT_TIMEOUT, call).await
+    };
+    // The second long poll waits for its turn.
+    let failures = tokio::try_join!(subscription, receive(0), receive(20), receive(20))?;
+    for status in <[Status; 4]>::from(failures) {
+        let limit = Refusal::from_status(&status).ok().and_then(|refusal| refusal.metadata.get("limit").cloned());
+        assert_eq!((reason(&status).as_str(), limit.as_deref()), ("STALE_VIEW", Some("5000")), "{status:?}");
+    }
+    let again = RawSubscription::start(&client, "inbox", 1, 30).await;
+    ensure!(again.is_err(), "the node has started a new subscription");
     Ok(())
 }

@@ -18,6 +18,10 @@ pub const DELETE_LIMIT_RECEIPTS: usize = 10;
 /// Maximum length of a receipt handle.
 pub const RECEIPT_LIMIT_CHARS: usize = 1_024;
 
+/// A node that has not reached a majority for this long fails idle subscriptions and empty receives, so that their
+/// clients move to another node. With default settings, an election takes less.
+pub const RECEIVE_MAJORITY_LIMIT_MS: u64 = 5_000;
+
 /// Maximum total size of the messages in one response.
 pub const RECEIVE_LIMIT_BYTES: usize = 3 * 1_024 * 1_024;
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse};
@@ -31,7 +32,10 @@ use bascule_view::View;
 
 use super::{at_most, receipts, redrive, send_message};
 use crate::Handlers;
-use crate::limits::{RECEIVE_LIMIT_BYTES, RECEIVE_PAUSE_MS, SUBSCRIBE_REDELIVERY_MS};
+use crate::limits::{
+    RECEIVE_LIMIT_BYTES, RECEIVE_MAJORITY_LIMIT_MS, RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS,
+    SUBSCRIBE_REDELIVERY_MS,
+};
 
 /// The SQS message attribute that carries an event's trace header
 /// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
@@ -95,6 +99,7 @@ impl Handlers {
             };
             tokio::select! {
                 _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
+                refusal = self.majority_lost() => return Err(refusal),
                 () = self.stack.drained() => break,
                 () = &mut retired => break,
             }
@@ -142,7 +147,31 @@ impl Handlers {
             messages.extend(decrypted);
             failure = failure.or(refusal);
         }
-        failure.filter(|_| messages.is_empty()).map_or(Ok(messages), Err)
+        if messages.is_empty() {
+            failure.map_or_else(|| self.check_majority(), Err)?;
+        }
+        Ok(messages)
+    }
+
+    async fn majority_lost(&self) -> Refusal {
+        loop {
+            tokio::time::sleep(Duration::from_millis(SUBSCRIBE_CHECK_INTERVAL_MS)).await;
+            if let Err(refusal) = self.check_majority() {
+                return refusal;
+            }
+        }
+    }
+
+    /// Fails on a node that is cut off. It cannot ask the leaders, so every queue looks empty to it.
+    pub(super) fn check_majority(&self) -> Result<(), Refusal> {
+        if self.services.view_store.freshness().is_within(self.services.clock.boot(), RECEIVE_MAJORITY_LIMIT_MS) {
+            return Ok(());
+        }
+        let message = format!(
+            "this node has not reached a majority of the cluster for {RECEIVE_MAJORITY_LIMIT_MS} ms, so it may not see \
+             the queue's messages; try another node"
+        );
+        Err(Refusal::new(Reason::StaleView, message).with_metadata("limit", RECEIVE_MAJORITY_LIMIT_MS.to_string()))
     }
 
     /// Decrypts received messages. Those whose key is denied or unusable return to the queue after a pause, so that they

@@ -119,6 +119,7 @@ impl Subscription {
         let changes = service.services.view_store.changes();
         let view = service.services.view_store.current();
         let found = ApiService::find_queue(&view, opened.permit(), &queue)
+            .and_then(|found| service.check_majority().map(|()| found))
             .map_err(|refusal| attach_request_id(refusal, &request_id))?;
         let own_ms = u64::from(found.settings.visibility_s) * 1_000;
         Ok(Self {
@@ -208,6 +209,9 @@ impl Subscription {
     /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
     /// `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
+        if !self.flow.has_found_messages() {
+            self.service.check_majority()?;
+        }
         let Self { service, opened, changes, queue, .. } = self;
         let account = opened.permit().caller_account();
         let start = || service.state.watches.for_subscription(&service.services, account, *queue);

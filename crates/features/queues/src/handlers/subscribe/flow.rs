@@ -106,6 +106,11 @@ impl FlowControl {
         }
     }
 
+    /// Whether the last poll returned messages.
+    pub(super) const fn has_found_messages(&self) -> bool {
+        matches!(self.last, PollResult::Messages(1..))
+    }
+
     /// Returns the next action.
     pub(super) fn next(&mut self, now: BootMillis) -> FlowAction {
         // The first response confirms that the stream has started.
