@@ -9,9 +9,9 @@ use bascule_api::status::Refusal;
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::subscribe_response::Event;
 use bascule_api::v1::{
-    DeleteQueueRequest, DescribeQueueRequest, QueueMessage, ReceiveMessageRequest, SettledReceipt, SubscribeAck,
-    SubscribeCredit, SubscribeExtend, SubscribeNack, SubscribeRequest, SubscribeResponse, SubscribeStart,
-    SubscriptionState as State,
+    DeleteQueueRequest, DescribeQueueRequest, PutEventsRequestEntry, QueueMessage, ReceiveMessageRequest,
+    SettledReceipt, SubscribeAck, SubscribeCredit, SubscribeExtend, SubscribeNack, SubscribeRequest, SubscribeResponse,
+    SubscribeStart, SubscriptionState as State,
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
@@ -179,6 +179,31 @@ async fn a_backlog_is_received_in_hundreds_and_sent_in_tens() -> Outcome {
     // The messages of one receive have the same time.
     let receives: BTreeSet<_> = got.iter().map(|it| it.first_received_time.map(|at| (at.seconds, at.nanos))).collect();
     assert!(receives.len() <= 2, "{receives:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backlog_in_one_shard_group_does_not_hold_back_the_others() -> Outcome {
+    let (_daemon, client) = inbox().await?;
+    // The keys spread the events over the groups. No message is hidden or deleted, so no group ever becomes empty.
+    let keyed = |key: u32| PutEventsRequestEntry { ordering_key: key.to_string(), ..entry("test.queue", "t", "{}") };
+    let put_ids = BTreeSet::from_iter(client.put((0..10).map(keyed).collect()).await?);
+    let (queue_name, visibility_timeout) = ("inbox".to_owned(), Some(0));
+    let request = ReceiveMessageRequest { queue_name, max_messages: 1, visibility_timeout, ..Default::default() };
+    let mut got = Vec::new();
+    while ids(&got) != put_ids {
+        ensure!(got.len() < 300, "receives have returned only {} of the messages", ids(&got).len());
+        got.extend(client.session().queues().receive_message(request.clone()).await?.into_inner().messages);
+    }
+    let (mut wire, mut got) = (RawSubscription::start(&client, "inbox", 1, LONG_S).await?, Vec::new());
+    while ids(&got) != put_ids {
+        ensure!(got.len() < 300, "the subscription has returned only {} of the messages", ids(&got).len());
+        let messages = wire.collect(1).await?;
+        wire.ask(Action::Nack(SubscribeNack { receipt_handles: handles(&messages), ..Default::default() })).await?;
+        wire.settled().await?;
+        wire.ask(credit(1)).await?;
+        got.extend(messages);
+    }
     Ok(())
 }
 

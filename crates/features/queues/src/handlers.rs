@@ -6,6 +6,7 @@
 
 mod counts;
 mod fifo;
+mod group_turns;
 mod long_polls;
 mod move_tasks;
 mod queue_settings;
@@ -54,6 +55,7 @@ use crate::Handlers;
 /// The consumers that wait for messages.
 #[derive(Default)]
 pub(crate) struct Waiting {
+    group_turns: group_turns::GroupTurns,
     long_polls: long_polls::LongPolls,
     watches: watches::Watches,
 }

@@ -6,6 +6,13 @@ use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STALLED_LIMIT_MS};
 /// Pause in a long poll after a shard group reported visible messages but returned none.
 pub const RECEIVE_PAUSE_MS: u64 = 100;
 
+/// One in this many receives begins with the next shard group in turn, so that a backlog in one group cannot hold back
+/// the others.
+pub const GROUP_TURN_INTERVAL_RECEIVES: u32 = 4;
+
+/// Maximum queues for which an API listener remembers whose turn it is.
+pub const GROUP_TURNS_LIMIT_QUEUES: usize = 65_536;
+
 /// Maximum empty queues that an API listener watches for messages. All watches fit into one connection to a node.
 pub const LISTENER_LIMIT_WATCHES: usize = 1_024;
 

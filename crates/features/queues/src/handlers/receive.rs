@@ -125,7 +125,7 @@ impl Handlers {
         // The messages of an earlier attempt are hidden, so no group would report them.
         let groups = match asked.fifo.as_ref().and_then(|fifo| fifo.attempt.as_ref()) {
             Some(_) => Vec::from_iter(view.queue_by_uid(queue).and_then(|queue| home_group(view, queue))),
-            None => self.services.leaders.groups_with_messages(queue).await,
+            None => self.state.group_turns.order(queue, self.services.leaders.groups_with_messages(queue).await),
         };
         let redrive = if groups.is_empty() { None } else { redrive(&self.services, view, queue) };
         for group in groups {
@@ -140,7 +140,10 @@ impl Handlers {
                 Ok(received) => received,
                 // Return the messages already received. The rest stay in the queue.
                 Err(_) if !messages.is_empty() => break,
-                Err(error) => return Err(errors::query_error(&error)),
+                Err(error) => {
+                    failure.get_or_insert_with(|| errors::query_error(&error));
+                    continue;
+                }
             };
             let (decrypted, refusal) = self.decrypt_messages(permit, view, group, received).await;
             bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use futures_util::FutureExt as _;
+use futures_util::future::join_all;
+
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -113,9 +116,11 @@ impl Handlers {
 
     /// Sends the settlements to their groups and writes the outcomes into `results`.
     pub(super) async fn apply_settlements(&self, results: &mut [ReceiptResult], of_group: Settlements) {
-        for (group, settlements) in of_group {
+        let sent = of_group.into_iter().map(|(group, settlements)| {
             let (places, settlements): (Vec<_>, Vec<_>) = settlements.into_iter().unzip();
-            let settled = self.services.leaders.settle(group, settlements).await;
+            self.services.leaders.settle(group, settlements).map(|settled| (places, settled))
+        });
+        for (places, settled) in join_all(sent).await {
             for (nth, at) in places.into_iter().enumerate() {
                 let result = match &settled {
                     Ok(settled) => settled.get(nth).copied().ok_or_else(|| {

@@ -81,6 +81,8 @@ struct Subscription {
     flow: FlowControl,
     /// Kept from one wait for the queue to the next.
     watch: Option<Watch>,
+    /// The groups that had messages at the last query and have not been asked since.
+    unasked_groups: VecDeque<GroupId>,
     /// Whether a watch has ended since the last poll.
     expects_message: bool,
     changes: watch::Receiver<ControlIndex>,
@@ -128,6 +130,7 @@ impl Subscription {
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: FlowControl::new(credits),
             watch: None,
+            unasked_groups: VecDeque::new(),
             expects_message: false,
             events: VecDeque::new(),
             end: None,
@@ -209,6 +212,7 @@ impl Subscription {
     /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
     /// `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
+        self.unasked_groups.clear();
         if !self.flow.has_found_messages() {
             self.service.check_majority()?;
         }
@@ -266,6 +270,17 @@ impl Subscription {
         Ok(())
     }
 
+    /// Asks all leaders which groups have messages.
+    async fn groups_with_messages(&mut self) -> VecDeque<GroupId> {
+        // In a task of its own, the query frees its slot on the connections to other nodes even if the client stops reading.
+        let (leaders, queue, (done, groups)) =
+            (Arc::clone(&self.service.services.leaders), self.queue, oneshot::channel());
+        let query = async move { drop(done.send(leaders.groups_with_messages(queue).await)) };
+        self.service.services.spawn.spawn(TaskKind::Call, Box::pin(query));
+        let groups = groups.await.unwrap_or_default();
+        self.service.state.group_turns.order(queue, groups).into()
+    }
+
     /// Polls the groups that may have messages until one returns some.
     async fn poll_queue(&mut self, view: &View, limit: u32) {
         if let Err(refusal) = queues::check_key(view, self.queue) {
@@ -273,12 +288,14 @@ impl Subscription {
             self.flow.record_poll(polled, self.service.services.clock.boot());
             return;
         }
-        // In a task of its own, the query frees its slot on the connections to other nodes even if the client stops reading.
-        let (leaders, queue, (done, groups)) =
-            (Arc::clone(&self.service.services.leaders), self.queue, oneshot::channel());
-        let query = async move { drop(done.send(leaders.groups_with_messages(queue).await)) };
-        self.service.services.spawn.spawn(TaskKind::Call, Box::pin(query));
-        let groups = groups.await.unwrap_or_default();
+        let mut groups = std::mem::take(&mut self.unasked_groups);
+        let mut polled = if groups.is_empty() {
+            groups = self.groups_with_messages().await;
+            if std::mem::take(&mut self.expects_message) { PollResult::NothingYet } else { PollResult::Nothing }
+        } else {
+            // If these groups are empty by now, others may have messages, so the next poll follows at once.
+            PollResult::Messages(0)
+        };
         let redrive =
             if groups.is_empty() { None } else { handlers::redrive(&self.service.services, view, self.queue) };
         let limit = limit.min(receive_limit(view));
@@ -286,9 +303,7 @@ impl Subscription {
         let is_fifo = view.queue_by_uid(self.queue).is_some_and(|queue| queue.is_fifo());
         let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
         let asked = Receive { queue: self.queue.0, limit, visibility_ms: self.visibility_ms, redrive, fifo };
-        let mut polled =
-            if std::mem::take(&mut self.expects_message) { PollResult::NothingYet } else { PollResult::Nothing };
-        for group in groups {
+        while let Some(group) = groups.pop_front() {
             let audit = match self.opened.begin(Operation::ReceiveMessage) {
                 Ok(audit) => audit,
                 Err(refusal) => {
@@ -304,7 +319,13 @@ impl Subscription {
             }
             match received {
                 Ok(received) if received.is_empty() => {}
-                Ok(received) => return self.send_messages(view, group, received).await,
+                Ok(received) => {
+                    // After a full receive, this group probably has more, and it may be cheaper than the others.
+                    if received.len() < limit as usize {
+                        self.unasked_groups = groups;
+                    }
+                    return self.send_messages(view, group, received).await;
+                }
                 Err(LeaderQueryError::NoQueue) => return self.gone(),
                 Err(error) => {
                     polled = self.failed(errors::query_error(&error));
