@@ -411,7 +411,7 @@ exclusive() {
     exec 8>&-
 }
 
-# Builds the programs that the demo, campaigns and tests start. `programs release` builds them as users run them, and
+# Builds the programs that campaigns and tests start. `programs release` builds them as users run them, and
 # `programs planted` also builds a daemon with planted faults.
 programs() {
     say "building the programs"
@@ -425,6 +425,14 @@ programs() {
     fi
 }
 
+# The demo's light load needs neither jemalloc nor optimized replication, which would take a fifth of its first build.
+demo_programs() {
+    say "building the programs"
+    compile build --locked --bin basculed --bin bascule --bin receiver --bin demo $PROGRAM_PACKAGES --no-default-features \
+        --config profile.dev.package.bascule-replication.opt-level=0
+    link_programs debug demo
+}
+
 planted_daemon() {
     compile build --locked --bin basculed $PROGRAM_PACKAGES --features bascule-daemon/planted
     mkdir "$run/planted"
@@ -432,9 +440,10 @@ planted_daemon() {
     export BASCULED_PLANTED="$run/planted/basculed"
 }
 
-# Links the programs into the folder of this run, so that a later build does not replace them while they are in use.
+# `link_programs PROFILE [DRIVER]` links the programs into the folder of this run, so that a later build does not replace
+# them while they are in use.
 link_programs() {
-    for program in basculed bascule receiver demo campaign; do
+    for program in basculed bascule receiver ${2:-demo campaign}; do
         ln "$CARGO_TARGET_DIR/$1/$program" "$run/$program"
     done
     export BASCULED="$run/basculed" BASCULE="$run/bascule" BASCULE_RECEIVER="$run/receiver" BASCULE_CAMPAIGN="$run/campaign"
@@ -856,7 +865,7 @@ demo)
     setup
     build_env
     make_run_folder
-    exclusive programs
+    exclusive demo_programs
     run_and_exit "$run/demo" "$@"
     ;;
 example)

@@ -5,8 +5,11 @@
 //! Never: a list of operations that is kept by hand.
 
 use std::error::Error;
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use protox::prost_reflect::prost::Message as _;
 use protox::prost_reflect::{DescriptorPool, DynamicMessage, Value};
 use tonic_prost_build::Config;
@@ -73,7 +76,11 @@ fn main() -> Result<(), Box<dyn Error>> {
     // Keep source information, so that reflection includes comments and a test can require one on every field. Encoding
     // directly also keeps the `json.proto` options, which prost's types would drop.
     let descriptors = compiler.encode_file_descriptor_set();
-    std::fs::write(out.join("bascule.bin"), without_bare_locations(&descriptors)?)?;
+    let public = without_bare_locations(&descriptors)?;
+    std::fs::write(out.join("bascule.bin"), &public)?;
+    let mut gzipped = GzEncoder::new(Vec::new(), Compression::default());
+    gzipped.write_all(&public)?;
+    std::fs::write(out.join("bascule.bin.gz"), gzipped.finish()?)?;
     methods::generate(&out, &descriptors)?;
     // Each run of the CLI decodes the descriptors, and source information is most of their size.
     let mut bare = protox::Compiler::new([&root])?;

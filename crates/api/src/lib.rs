@@ -79,3 +79,7 @@ include!(concat!(env!("OUT_DIR"), "/methods.rs"));
 
 /// An encoded `google.protobuf.FileDescriptorSet` of the public API with its imports and comments, for reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = tonic::include_file_descriptor_set!("bascule");
+
+/// [`FILE_DESCRIPTOR_SET`] in a quarter of the space.
+#[doc(hidden)]
+pub const GZIPPED_FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/bascule.bin.gz"));

@@ -52,6 +52,7 @@ mod telemetry;
 mod trust;
 
 /// Uses jemalloc because events are too large for the C library's per-thread cache. RocksDB uses it too.
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

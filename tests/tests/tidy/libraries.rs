@@ -124,7 +124,11 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("regex-automata", Only(&["schema"]), "automata whose steps can be counted"),
     ("regex-syntax", Only(&["schema"]), "checks patterns before they are compiled"),
     ("kafka-protocol", Only(&["adapters"]), "Kafka's requests and record batches"),
-    ("flate2", Only(&["telemetry", "aws", "cli"]), "CloudTrail files, OTLP requests and some CloudEvents are gzipped"),
+    (
+        "flate2",
+        Only(&["telemetry", "aws", "cli", "api", "ingress"]),
+        "CloudTrail files, OTLP requests, some CloudEvents and the API's descriptors are gzipped",
+    ),
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
     (
         "percent-encoding",
@@ -230,6 +234,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("landlock", Only(&["sandbox"]), "the sandbox's file rules"),
     ("seccompiler", Only(&["sandbox"]), "the sandbox's system call filter"),
     ("libc", Only(&["sandbox"]), "the numbers of system calls"),
+    ("log", Only(&["daemon"]), "named only to leave other libraries' debug messages out of the build"),
     ("tikv-jemallocator", Only(&["daemon"]), "a program has one allocator, and its main chooses it"),
     ("anyhow", Only(&["daemon"]), "for main functions; library crates use error enums"),
     ("clap", Only(&["daemon", "cli", "cli-io"]), "command lines"),

@@ -20,7 +20,7 @@ use tonic_reflection::server::v1::{ServerReflection, ServerReflectionServer};
 use tower::layer::layer_fn;
 use tower::util::MapResponseLayer;
 
-use bascule_api::FILE_DESCRIPTOR_SET;
+use bascule_api::GZIPPED_FILE_DESCRIPTOR_SET;
 use bascule_api::reasons::Reason;
 use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_pki::server::ServerTls;
@@ -171,8 +171,11 @@ async fn set_health(health: &HealthReporter, status: ServingStatus) {
 }
 
 fn reflection() -> Result<ServerReflectionServer<impl ServerReflection>, Error> {
+    static DESCRIPTORS: std::sync::OnceLock<Vec<u8>> = std::sync::OnceLock::new();
+    let (mut gzipped, mut descriptors) = (flate2::read::GzDecoder::new(GZIPPED_FILE_DESCRIPTOR_SET), Vec::new());
+    std::io::copy(&mut gzipped, &mut descriptors).map_err(|error| Error::Descriptors(error.to_string()))?;
     tonic_reflection::server::Builder::configure()
-        .register_encoded_file_descriptor_set(FILE_DESCRIPTOR_SET)
+        .register_encoded_file_descriptor_set(DESCRIPTORS.get_or_init(|| descriptors))
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .map_err(|error| Error::Descriptors(error.to_string()))
