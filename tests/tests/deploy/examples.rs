@@ -61,6 +61,9 @@ fn container_image_uses_the_daemon_health_check() -> Outcome {
     for path in ["config/container.toml", "LICENSE", "x", "deploy/container/Containerfile.dockerignore"] {
         ensure!(root().join(path).is_file(), "{path}");
     }
+    // `./x setup` writes to that folder, and the file has the compilers' settings.
+    let ignored = fs::read_to_string(root().join("deploy/container/Containerfile.dockerignore"))?;
+    ensure!(ignored.lines().any(|line| line == "!.cargo/config.toml"), "the build context lacks .cargo/config.toml");
     Ok(())
 }
 
