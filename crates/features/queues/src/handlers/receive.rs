@@ -140,10 +140,7 @@ impl Handlers {
                 Ok(received) => received,
                 // Return the messages already received. The rest stay in the queue.
                 Err(_) if !messages.is_empty() => break,
-                Err(error) => {
-                    failure.get_or_insert_with(|| errors::query_error(&error));
-                    continue;
-                }
+                Err(error) => return Err(errors::query_error(&error)),
             };
             let (decrypted, refusal) = self.decrypt_messages(permit, view, group, received).await;
             bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();
