@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use bascule_api::peer::v1::{self as peer, ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::cluster::{NodeReadiness, StorageHealth};
+use bascule_ports::cluster::{NodeReadiness, StorageHealth};
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 use crate::clocks::ClockReading;

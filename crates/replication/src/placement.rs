@@ -29,9 +29,10 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::cluster::RebalancePlan;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::{Assignment, RebalancePlan};
+use bascule_statemachine::ports::assignment::Assignment;
 
 pub use step::{CurrentMembership, next_step};
 

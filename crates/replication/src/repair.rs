@@ -36,7 +36,7 @@ use bytes::Bytes;
 
 use bascule_api::peer::v1::{GreetAnswer, GroupState, HandOverRequest};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::cluster::{GroupStatus, Status};
+use bascule_ports::cluster::{GroupStatus, Status};
 
 use crate::encode;
 use crate::raft::Vote;
@@ -172,7 +172,7 @@ pub fn is_complete(status: &Status, own: &[GroupState], term_floors: &BTreeMap<G
 #[cfg(test)]
 mod tests {
     use bascule_api::peer::v1::{self as peer, Replica};
-    use bascule_statemachine::ports::cluster::{self as port, NodeStatus, StorageHealth};
+    use bascule_ports::cluster::{self as port, NodeStatus, StorageHealth};
 
     use super::*;
 

@@ -8,8 +8,8 @@ use std::io;
 
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
+use bascule_ports::cluster::Upgrade;
 use bascule_statemachine::level;
-use bascule_statemachine::ports::cluster::Upgrade;
 
 use crate::limits::LEVEL_RAISE_AFTER_MS;
 

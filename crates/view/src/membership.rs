@@ -8,7 +8,7 @@ use bascule_model::uid::{GroupId, NodeId, Uid};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::codec::control::rows::{AssignmentRow, JoinTokenRow, NodeRow};
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::Assignment;
+use bascule_statemachine::ports::assignment::Assignment;
 
 /// A join token, without the hash of its secret.
 #[derive(Debug, Clone, Default)]

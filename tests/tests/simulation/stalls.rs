@@ -8,8 +8,8 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::cluster::{Cluster, StopBlocker};
 use bascule_replication::groups::Groups;
-use bascule_statemachine::ports::cluster::{Cluster, StopBlocker};
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
 
 use super::injected_faults::InjectedBug;

@@ -29,7 +29,10 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("adapters", "targets routing egress api keyring model"),
     ("delivery", "targets routing authz view ports statemachine egress keyring slots model"),
     ("permissions", "targets routing authz view statemachine api policy pattern model"),
-    ("ingress", "permissions targets routing authz view statemachine api audit pki keyring policy pattern slots model"),
+    (
+        "ingress",
+        "permissions targets routing authz view ports statemachine api audit pki keyring policy pattern slots model",
+    ),
     ("handlers", "ingress permissions targets routing authz view statemachine api keyring policy pattern model"),
     ("oidc", "authz view egress api keyring model"),
     ("aws", "webhooks oidc ingress routing view egress api keyring schema model"),

@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, Uid};
+use bascule_ports::cluster::Cluster;
 use bascule_replication::groups::Groups;
-use bascule_statemachine::ports::cluster::Cluster;
 use bascule_statemachine::ports::tables::{Read, Tables};
 use bascule_statemachine::shard;
 use bascule_statemachine::shard::archive_check::{ArchiveChecker, ArchiveReport, check_all};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use opentelemetry::metrics::Meter;
 
 use bascule_model::ambient::TaskKind;
+use bascule_ports::cluster::Cluster as _;
 use bascule_quotas::worker::{Ports, Worker};
-use bascule_statemachine::ports::cluster::Cluster as _;
 use bascule_statemachine::ports::tables::Tables;
 
 use crate::process::runtimes::Runtimes;

@@ -22,9 +22,9 @@ use opentelemetry::metrics::{Gauge, Meter};
 use bascule_ingress::suspension::Suspension;
 use bascule_model::ambient::{Clock, Spawn, TaskKind};
 use bascule_model::time::BootMillis;
+use bascule_ports::cluster::NodeReadiness;
 use bascule_replication::activity::Activity;
 use bascule_replication::groups::Groups;
-use bascule_statemachine::ports::cluster::NodeReadiness;
 use bascule_telemetry::log_output;
 
 use crate::config::Settings;

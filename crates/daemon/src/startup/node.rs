@@ -10,10 +10,10 @@ use tokio::sync::watch;
 
 use bascule_delivery::service::{self, Service};
 use bascule_model::ambient::TaskKind;
+use bascule_ports::cluster::NodeReadiness;
 use bascule_replication::groups::Groups;
 use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::view_watch;
-use bascule_statemachine::ports::cluster::NodeReadiness;
 use bascule_view::store::ViewStore;
 
 use crate::config::Settings;

@@ -6,9 +6,9 @@
 
 use std::sync::{Arc, Weak};
 
+use bascule_ports::cluster::Replica;
 use bascule_replication::groups::Groups;
 use bascule_replication::groups::metrics::GroupMetrics;
-use bascule_statemachine::ports::cluster::Replica;
 use bascule_statemachine::ports::propose::Propose;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{AsyncInstrument, Meter};

@@ -2,7 +2,7 @@
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_statemachine::ports::cluster::Cluster;
+use bascule_ports::cluster::Cluster;
 
 use crate::errors;
 

@@ -8,7 +8,7 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, NodeId, name_nodes};
-use bascule_statemachine::ports::cluster::{Cluster, Status};
+use bascule_ports::cluster::{Cluster, Status};
 use bascule_view::store::ViewStore;
 
 use crate::limits::MAJORITY_CACHE_MS;
@@ -69,7 +69,7 @@ fn lost_majority(status: &Status, voters: &[NodeId]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use bascule_statemachine::ports::cluster::{NodeStatus, Upgrade};
+    use bascule_ports::cluster::{NodeStatus, Upgrade};
 
     use super::*;
 

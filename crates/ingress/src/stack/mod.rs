@@ -46,10 +46,10 @@ use bascule_model::ambient::Clock;
 use bascule_model::arn::Scope;
 use bascule_permissions::operation::Operation;
 use bascule_pki::server::ServerTls;
+use bascule_ports::cluster::Cluster;
 use bascule_routing::put::EventPublisher;
 use bascule_routing::rate_limits::{BusRates, KeyedRateLimiter};
 use bascule_slots::{FairSlots, Slot};
-use bascule_statemachine::ports::cluster::Cluster;
 use bascule_view::store::ViewStore;
 
 use crate::audit::Auditor;

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::cluster::NodeReadiness;
+use bascule_ports::cluster::NodeReadiness;
 use bascule_statemachine::ports::propose::ProposeError;
 
 use crate::activity::GroupActivities;

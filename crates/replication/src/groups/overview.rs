@@ -7,10 +7,8 @@ use bascule_api::peer::v1::{GroupState, HandOverRequest};
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::cluster::{Cluster, GroupStatus, NodeStatus, PlanScenario, RebalancePlan, Replica, Status};
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::ports::cluster::{
-    Cluster, GroupStatus, NodeStatus, PlanScenario, RebalancePlan, Replica, Status,
-};
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_statemachine::shard::archive_check::ArchiveReport;

@@ -12,11 +12,12 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use bascule_model::uid::{GroupId, NodeId, name_nodes};
+use bascule_ports::cluster::MembershipAction;
 use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::topology::{self, ClusterNode};
 use bascule_statemachine::level::NeedsLevel;
-use bascule_statemachine::ports::cluster::{Assignment, MembershipAction};
+use bascule_statemachine::ports::assignment::Assignment;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 
 use crate::group::Group;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bascule_model::uid::GroupId;
+use bascule_ports::cluster::StorageHealth;
 use bascule_ports::log::Log;
-use bascule_statemachine::ports::cluster::StorageHealth;
 
 use crate::group::{Group, RaftRole};
 use crate::groups::{Groups, GroupsSettings};

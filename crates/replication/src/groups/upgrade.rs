@@ -8,11 +8,11 @@ use parking_lot::Mutex;
 
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_ports::cluster::Upgrade;
 use bascule_statemachine::codec::control::{Command, Kind, NodeState, RaiseLevel};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::topology;
 use bascule_statemachine::level;
-use bascule_statemachine::ports::cluster::Upgrade;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
 
 use crate::groups::Groups;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_statemachine::ports::cluster::Assignment;
+use bascule_statemachine::ports::assignment::Assignment;
 
 use super::UsableNodes;
 use super::balance::{self, MovableLoad};

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use bascule_model::uid::NodeId;
-use bascule_statemachine::ports::cluster::{Assignment, MembershipAction, RebalanceStep};
+use bascule_ports::cluster::{MembershipAction, RebalanceStep};
+use bascule_statemachine::ports::assignment::Assignment;
 
 /// Maximum number of steps listed for one group. Each node is added, removed or made leader at most once.
 const STEPS_LIMIT_COUNT: usize = 256;

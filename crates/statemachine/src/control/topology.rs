@@ -13,7 +13,7 @@ use crate::codec::control::rows::{MetaRow, NodeRow, OrderingSecret};
 use crate::codec::control::{NodeFacts, NodeState};
 use crate::control::{Error, state};
 use crate::level::Feature;
-use crate::ports::cluster::Assignment;
+use crate::ports::assignment::Assignment;
 use crate::ports::tables::Read;
 
 /// Cluster-wide settings.

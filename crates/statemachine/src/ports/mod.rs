@@ -4,7 +4,7 @@
 //! Out: traits and the plain values that cross them.
 //! Never: types from RocksDB, openraft or tonic.
 
-pub mod cluster;
+pub mod assignment;
 pub mod disk_space;
 pub mod propose;
 pub mod query;

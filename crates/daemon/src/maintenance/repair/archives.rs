@@ -1,7 +1,7 @@
 //! Decides whether a repair would fill a gap in this node's archives, or open another one.
 
 use bascule_model::uid::{GroupId, NodeId, Uid};
-use bascule_statemachine::ports::cluster::{Cluster, Status};
+use bascule_ports::cluster::{Cluster, Status};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::archive_check::{ArchiveReport, is_missing};
 use bascule_statemachine::shard::archive_gap::Gap;
@@ -67,7 +67,7 @@ fn own_gaps(own: &ArchiveReport, others: &[ArchiveReport]) -> Option<Vec<(Uid, G
 
 #[cfg(test)]
 mod tests {
-    use bascule_statemachine::ports::cluster::{GroupStatus, Replica, Upgrade};
+    use bascule_ports::cluster::{GroupStatus, Replica, Upgrade};
     use bascule_statemachine::shard::archive_gap::TimeSpan;
     use bascule_statemachine::shard::archive_read::Position;
 

@@ -1,6 +1,6 @@
 //! Grows, drains and shrinks random clusters, checking after each change that all rules hold and all groups converge.
 
-use bascule_statemachine::ports::cluster::MembershipAction;
+use bascule_ports::cluster::MembershipAction;
 
 use super::*;
 

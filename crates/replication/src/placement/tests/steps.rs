@@ -1,6 +1,6 @@
 //! Tests for computing a group's next step.
 
-use bascule_statemachine::ports::cluster::MembershipAction;
+use bascule_ports::cluster::MembershipAction;
 
 use super::*;
 

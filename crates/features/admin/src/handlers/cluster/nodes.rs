@@ -17,9 +17,9 @@ use bascule_ingress::errors;
 use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_model::uid::NodeId;
+use bascule_ports::cluster::PlanScenario;
 use bascule_statemachine::codec::control::{ChangeNode, Kind, NodeState};
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::PlanScenario;
 
 use super::to_api;
 use crate::Handlers;

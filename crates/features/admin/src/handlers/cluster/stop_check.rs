@@ -9,9 +9,9 @@ use bascule_ingress::errors;
 use bascule_ingress::stack::Validated;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::NodeId;
+use bascule_ports::cluster::{NodeStatus, Status};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::{NodeStatus, Status};
 
 use super::stop_summary;
 use crate::Handlers;
@@ -123,8 +123,8 @@ fn planned_stop(other: &ClusterNode, asked: &ClusterNode) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use bascule_model::uid::GroupId;
+    use bascule_ports::cluster::{GroupStatus, NodeReadiness, Replica, Upgrade};
     use bascule_statemachine::codec::control::rows::NodeRow;
-    use bascule_statemachine::ports::cluster::{GroupStatus, NodeReadiness, Replica, Upgrade};
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::uid::{NodeId, name_nodes};
-use bascule_statemachine::ports::cluster::{Status, StopBlocker};
+use bascule_ports::cluster::{Status, StopBlocker};
 
 /// The causes, each with what to do. Empty if the node can be stopped. `advice` is for the nodes that do not count
 /// although their replicas are current.
@@ -51,7 +51,7 @@ fn groups(count: usize) -> String {
 #[cfg(test)]
 mod tests {
     use bascule_model::uid::GroupId;
-    use bascule_statemachine::ports::cluster::{GroupStatus, Replica, Upgrade};
+    use bascule_ports::cluster::{GroupStatus, Replica, Upgrade};
 
     use super::*;
 

@@ -12,9 +12,10 @@ use bascule_model::arn::Scope;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_pki::revoked::{hex, normalize_serial};
+use bascule_ports::cluster::{self as port, GroupStatus, MembershipAction, NodeStatus, Status};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
-use bascule_statemachine::ports::cluster::{self as port, GroupStatus, MembershipAction, NodeStatus, Status};
+use bascule_statemachine::ports::assignment::Assignment;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 use bascule_view::View;
 
@@ -179,7 +180,7 @@ fn group(view: &View, id: GroupId, group: &GroupStatus) -> Group {
 }
 
 pub(super) fn plan(plan: &port::RebalancePlan) -> Plan {
-    let assignment = |assignment: &port::Assignment| GroupAssignment {
+    let assignment = |assignment: &Assignment| GroupAssignment {
         group_id: assignment.group.0,
         voter_node_ids: numbers(&assignment.voters),
         learner_node_ids: numbers(&assignment.learners),
@@ -273,7 +274,7 @@ mod tests {
             upgrade: port::Upgrade { level: 0, next: 1, highest: 1, held: true, ..port::Upgrade::default() },
         };
         let plan = port::RebalancePlan {
-            assignments: vec![port::Assignment {
+            assignments: vec![Assignment {
                 group: GroupId(1),
                 voters: [1, 3, 4].map(NodeId).to_vec(),
                 learners: BTreeSet::from([NodeId(5)]),

@@ -8,8 +8,8 @@ use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::NodeId;
+use bascule_ports::cluster::Upgrade;
 use bascule_statemachine::codec::control::{Kind, RaiseLevel};
-use bascule_statemachine::ports::cluster::Upgrade;
 
 use super::to_api;
 use crate::Handlers;

@@ -6,51 +6,11 @@ use std::fmt;
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
-
-use crate::codec::control as wire;
-use crate::codec::control::NodeState;
-use crate::ports::disk_space::DataDisk;
-use crate::ports::query::LeaderQueryError;
-use crate::shard::archive_check::ArchiveReport;
-
-/// The nodes that should host a group.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Assignment {
-    /// The group.
-    pub group: GroupId,
-    /// The 1, 3 or 5 voters. The first is the preferred leader.
-    pub voters: Vec<NodeId>,
-    /// Members that do not vote.
-    pub learners: BTreeSet<NodeId>,
-}
-
-impl Assignment {
-    /// Converts from the wire format.
-    #[must_use]
-    pub fn of(message: &wire::Assignment) -> Self {
-        Self {
-            group: GroupId(message.group),
-            voters: message.voters.iter().copied().map(NodeId).collect(),
-            learners: message.learners.iter().copied().map(NodeId).collect(),
-        }
-    }
-
-    /// Converts to the wire format.
-    #[must_use]
-    pub fn to_wire(&self) -> wire::Assignment {
-        wire::Assignment {
-            group: self.group.0,
-            voters: self.voters.iter().map(|node| node.0).collect(),
-            learners: self.learners.iter().map(|node| node.0).collect(),
-        }
-    }
-
-    /// Whether the node is assigned a replica.
-    #[must_use]
-    pub fn includes(&self, node: NodeId) -> bool {
-        self.voters.contains(&node) || self.learners.contains(&node)
-    }
-}
+use bascule_statemachine::codec::control::NodeState;
+use bascule_statemachine::ports::assignment::Assignment;
+use bascule_statemachine::ports::disk_space::DataDisk;
+use bascule_statemachine::ports::query::LeaderQueryError;
+use bascule_statemachine::shard::archive_check::ArchiveReport;
 
 /// One change to a group's membership or leader.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -178,7 +138,7 @@ pub struct StorageHealth {
     pub repair_cause: String,
 }
 
-/// The status of the upgrade to a higher feature level ([`crate::level`]).
+/// The status of the upgrade to a higher feature level ([`bascule_statemachine::level`]).
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Upgrade {
     /// The cluster's current level.
@@ -355,13 +315,5 @@ mod tests {
             };
             assert_eq!(status.stop_blockers(NodeId(1)), obstacles, "{leader:?} {replicas:?}");
         }
-    }
-
-    #[test]
-    fn assignments_read_back() {
-        let message = wire::Assignment { group: 3, voters: vec![4, 2, 9], learners: vec![1, 5] };
-        let assignment = Assignment::of(&message);
-        assert_eq!(assignment.to_wire(), message);
-        assert_eq!([9, 5, 3].map(|node| assignment.includes(NodeId(node))), [true, true, false]);
     }
 }
