@@ -46,7 +46,7 @@ impl FirstDue {
             bounds.version += 1;
             *bounds.all.entry(queue).or_insert((0, bounds.version))
         };
-        let found = search(from_ms)?;
+        let found = if from_ms == u64::MAX { None } else { search(from_ms)? };
         // A message that was added meanwhile may be missing from those rows.
         if let Some(bound) = self.0.lock().all.get_mut(&queue).filter(|bound| bound.1 == version) {
             bound.0 = found.unwrap_or(u64::MAX);

@@ -26,6 +26,8 @@ const FORMAT: u8 = 1;
 const PLAIN_FORMAT: u8 = 0xf0;
 const SALT_BYTES: usize = 16;
 const COUNTER_BYTES: usize = 4;
+/// Enough for the associated data of most rows, so that it is allocated once.
+const USUAL_ASSOCIATED_BYTES: usize = 128;
 const HEAD_BYTES: usize = 1 + SALT_BYTES + COUNTER_BYTES;
 const LABEL: &str = "bascule at rest";
 
@@ -165,7 +167,8 @@ impl AtRestCipher {
     /// Builds the associated data: label, format, cluster id, location kind and location. Only the last field has a
     /// variable length.
     fn associated(&self, location: &RowLocation<'_>) -> Vec<u8> {
-        let mut bytes = LABEL.as_bytes().to_vec();
+        let mut bytes = Vec::with_capacity(USUAL_ASSOCIATED_BYTES);
+        bytes.extend_from_slice(LABEL.as_bytes());
         bytes.push(FORMAT);
         bytes.extend_from_slice(&self.cluster.0);
         match location {

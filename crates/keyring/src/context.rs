@@ -67,7 +67,8 @@ const LABEL: &[u8; 13] = b"bascule frame";
 impl FrameContext {
     /// Encodes all fields at a fixed width so that the encoding is unambiguous.
     pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
-        let mut bytes = Vec::with_capacity(CONTEXT_BYTES);
+        // The frame appends the fields of its header.
+        let mut bytes = Vec::with_capacity(CONTEXT_BYTES + crate::frame::SIZED_HEAD_BYTES);
         bytes.extend_from_slice(LABEL);
         bytes.push(format);
         bytes.extend_from_slice(&self.cluster.0);

@@ -62,7 +62,7 @@ impl StorageCipher for KeyringCipher {
 
     fn decrypt(&self, context: &[u8], encrypted: &[u8]) -> Result<Vec<u8>, CipherError> {
         match self.at_rest.decrypt(&RowLocation::Encoded(context), encrypted) {
-            Ok(plain) => Ok(plain.to_vec()),
+            Ok(mut plain) => Ok(std::mem::take(&mut *plain)),
             Err(DecryptError::UnknownVersion { version }) => Err(CipherError::Newer { format: version }),
             Err(DecryptError::Unauthentic | DecryptError::KeyUnavailable { .. }) => Err(CipherError::Broken),
         }
