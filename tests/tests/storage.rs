@@ -93,6 +93,7 @@ impl Machine for Recorder {
         rows: &mut Overlay<'_>,
         place: EntryPosition,
         command: &Bytes,
+        _: bool,
     ) -> Result<ApplyReply, ApplyError> {
         rows.put(Key::new(Table::Deleted, [Part::Number(place.index)]), command.clone());
         Ok(ApplyReply::Nothing)

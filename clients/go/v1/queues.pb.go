@@ -2854,7 +2854,7 @@ func (x *SubscribeCredit) GetCredits() uint32 {
 	return 0
 }
 
-// Messages to delete. The response is one `settled`.
+// Messages to delete. The response is one `settled`. Up to ten acks that arrive together share an audit record.
 type SubscribeAck struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 100 distinct receipt handles of this queue, each at most 1,024 characters. They may come from another stream

@@ -112,7 +112,7 @@ type QueuesClient interface {
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
 	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
 	//
-	// The node takes up to 100 messages at a time for a subscription. Grant at least 100 credits for speed, or few
+	// The node takes up to 500 messages at a time for a subscription. Grant 1,000 credits for speed, or few
 	// credits if several slow consumers share the queue. In a FIFO queue, a subscription gets one message of a group at a
 	// time.
 	//
@@ -482,7 +482,7 @@ type QueuesServer interface {
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
 	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
 	//
-	// The node takes up to 100 messages at a time for a subscription. Grant at least 100 credits for speed, or few
+	// The node takes up to 500 messages at a time for a subscription. Grant 1,000 credits for speed, or few
 	// credits if several slow consumers share the queue. In a FIFO queue, a subscription gets one message of a group at a
 	// time.
 	//

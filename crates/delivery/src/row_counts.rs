@@ -152,7 +152,7 @@ fn note_changes(batch: &Batch, changed: &mut BTreeMap<Counted, BTreeSet<u64>>) {
         let mut numbers = key.numbers();
         let (first, second) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
         let counted = match key.table {
-            Table::Visible => Counted::Messages(Uid(first)),
+            Table::Visible | Table::VisiblePages => Counted::Messages(Uid(first)),
             Table::Refs => Counted::References(Uid(first)),
             // INVARIANT SH-2: adding or deleting a reference also changes its event's row.
             Table::Events | Table::Exceptions => {

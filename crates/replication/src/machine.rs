@@ -92,7 +92,7 @@ pub enum ApplyError {
 /// The interface through which a group runs the control or shard state machine.
 pub trait Machine: Send + Sync + 'static {
     /// Applies one command to the rows. Must be deterministic: no clocks, no randomness, no input but the arguments.
-    /// It keeps the effects for [`Machine::written`].
+    /// It keeps the effects for [`Machine::written`]. Unless a caller awaits the reply, that may leave out payloads.
     ///
     /// # Errors
     /// [`ApplyError`]; the group then stops.
@@ -101,6 +101,7 @@ pub trait Machine: Send + Sync + 'static {
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
+        is_awaited: bool,
     ) -> Result<ApplyReply, ApplyError>;
 
     /// Called after a snapshot has replaced all rows, with the position of its last applied entry.
@@ -195,7 +196,8 @@ impl GroupMachine {
                     Payload::Normal(proposal) => {
                         // Use a separate layer, so that this entry's changes can be hashed independently of the batch.
                         let mut layer = Overlay::over(&rows);
-                        let done = self.machine.apply(&mut layer, self::entry_position(&entry), &proposal.bytes);
+                        let (position, is_awaited) = (entry_position(&entry), responder.is_some());
+                        let done = self.machine.apply(&mut layer, position, &proposal.bytes, is_awaited);
                         let answer = done.map_err(io::Error::other)?;
                         if !proposal.records.is_empty() {
                             self.append_records(entry.log_id.index(), &proposal.records, &answer)?;

@@ -36,6 +36,7 @@ impl Machine for ControlMachine {
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
+        _: bool,
     ) -> Result<ApplyReply, ApplyError> {
         let index = position.index;
         let entry =
@@ -89,12 +90,13 @@ impl Machine for ShardMachine {
         rows: &mut Overlay<'_>,
         position: EntryPosition,
         command: &Bytes,
+        is_awaited: bool,
     ) -> Result<ApplyReply, ApplyError> {
         let (group, index) = (self.group, position.index);
         let entry = codec::decode(command).map_err(|source| ApplyError::Codec { group, index, source })?;
         // A failure can leave a partial change in `rows`, which is this entry's own layer.
-        let applied =
-            shard::apply(rows, position.term, &entry).map_err(|source| ApplyError::Shard { group, index, source })?;
+        let applied = shard::apply_on_replica(rows, position.term, &entry, is_awaited)
+            .map_err(|source| ApplyError::Shard { group, index, source })?;
         self.applied.effects.extend(applied.effects);
         self.applied.events.push(applied.events);
         self.applied.facts.extend(applied.facts);

@@ -131,7 +131,7 @@ impl StoredReplicas {
                     )));
                 }
                 let position = EntryPosition { index: log_id.index(), term: log_id.committed_leader_id().term };
-                machine.apply(rows, position, &proposal.bytes).map_err(io::Error::other)?;
+                machine.apply(rows, position, &proposal.bytes, false).map_err(io::Error::other)?;
                 // This frees the effects.
                 machine.written(position);
             }

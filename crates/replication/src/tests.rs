@@ -223,6 +223,7 @@ impl Machine for Recorder {
         rows: &mut Overlay<'_>,
         place: EntryPosition,
         command: &Bytes,
+        _: bool,
     ) -> Result<ApplyReply, ApplyError> {
         rows.put(row(place.index), command.clone());
         self.unwritten += 1;

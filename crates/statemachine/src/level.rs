@@ -19,6 +19,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+pub use shard::RECEIVE_LIMITS;
 pub use table::NeedsLevel;
 
 use crate::codec::control::Kind;
@@ -105,6 +106,8 @@ pub enum Feature {
     KeyRotation,
     /// Receives of more than ten messages. Older builds refuse them in apply.
     LargeReceives,
+    /// Receives of more than a hundred messages, for the same reason.
+    LargerReceives,
     /// A target's newest attempts in its status.
     LastAttempts,
     /// Tasks that move messages out of a dead-letter queue.
@@ -263,6 +266,7 @@ impl Feature {
             Self::RoleCertificates | Self::RsaRoleTokens | Self::ScheduleAttributes | Self::ScheduleSpellings => 3,
             Self::ScheduledBackups | Self::SharedBodies | Self::ShrinkBelowThree | Self::TargetRecovery => 3,
             Self::TargetRegionInProposer | Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
+            Self::LargerReceives => 3,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -15,8 +15,10 @@ pub const CHECKPOINT_STEP_LIMIT_ROWS: usize = 4_096;
 /// Maximum rows with payloads held in memory during a table scan.
 pub const SCAN_CHUNK_ROWS: usize = 64;
 /// Maximum messages per receive.
-pub const RECEIVE_LIMIT_ROWS: usize = 100;
-/// Maximum messages per receive below the level of [`crate::level::Feature::LargeReceives`].
+pub const RECEIVE_LIMIT_ROWS: usize = 500;
+/// Maximum messages per receive at feature level 2.
+pub const MEDIUM_RECEIVE_LIMIT_ROWS: usize = 100;
+/// Maximum messages per receive below feature level 2.
 pub const SMALL_RECEIVE_LIMIT_ROWS: usize = 10;
 /// Maximum payload bytes per receive. The first message is returned regardless of its size.
 pub const RECEIVE_LIMIT_BYTES: usize = 2 * 1024 * 1024;

@@ -106,8 +106,12 @@ pub enum Table {
     Usage = 80,
     /// Shard: (number) → the encrypted payload of events, messages and dead letters. It never changes.
     Bodies = 81,
-    /// Shard: (0, number), or an archived event's key → how many rows refer to that body.
+    /// Shard, in pages: (0, 0, number), or an archived event's key → how many rows refer to that body.
     BodyOwners = 82,
+    /// Shard, in pages: (queue uid, sequence) → message of a direct target.
+    MessagePages = 83,
+    /// Shard, in pages: (queue uid, due, sequence) → target uid. Like `Visible`, for those messages.
+    VisiblePages = 84,
     /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
     Replays = 90,
     /// Shard: (both halves of a lane id) → the floor and last use of a lane in another region.
@@ -128,7 +132,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 57] = [
+    pub const ALL: [Self; 59] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -178,6 +182,8 @@ impl Table {
         Self::Usage,
         Self::Bodies,
         Self::BodyOwners,
+        Self::MessagePages,
+        Self::VisiblePages,
         Self::Replays,
         Self::TransferLanes,
         Self::TransferLaneAges,
@@ -218,6 +224,8 @@ impl Table {
                 | Self::Usage
                 | Self::Bodies
                 | Self::BodyOwners
+                | Self::MessagePages
+                | Self::VisiblePages
                 | Self::TransferLanes
                 | Self::TransferLaneAges
                 | Self::TransferArrivals

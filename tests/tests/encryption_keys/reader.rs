@@ -174,8 +174,12 @@ impl DiskCopy {
         for (group, key, row) in self.rows.iter().cloned() {
             groups.entry(group).or_default().write(Batch { changes: vec![(key, Some(row))] });
         }
+        let mut payloads = Vec::new();
         for (group, key, row) in self.rows.iter().filter(|(group, ..)| *group != GroupId::CONTROL) {
-            let Some(stored) = payload_rows::decode(&groups[group], key, row)? else { continue };
+            payloads.extend(payload_rows::decode(&groups[group], key, row)?);
+        }
+        for stored in payloads {
+            let stored = stored?;
             let (FrameBinding { bus, event, kind, stamp_hash }, encrypted) = match &stored {
                 StoredPayload::Event(event) => (FrameBinding::of_event(event), &event.frame),
                 StoredPayload::Archived(event) => (archiving::binding(event), &event.frame),

@@ -167,7 +167,7 @@ async fn inbox() -> Outcome<(Daemon, Client)> {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_is_received_in_hundreds_and_sent_in_tens() -> Outcome {
     let (_daemon, client) = inbox().await?;
-    let put_ids = put(&client, 125).await?;
+    let put_ids = put(&client, 525).await?;
     let mut wire = RawSubscription::start(&client, "inbox", 1_000, LONG_S).await?;
     let mut got = Vec::new();
     while got.len() < put_ids.len() {
@@ -241,6 +241,36 @@ async fn credits_are_respected_and_acks_delete() -> Outcome {
     let mut rest = RawSubscription { requests: mpsc::channel(1).0, responses };
     assert_eq!(codes(&rest.settled().await?), [""]);
     assert!(rest.end().await?.is_none());
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_that_arrive_together_are_applied_and_answered_in_order() -> Outcome {
+    let (_daemon, client) = inbox().await?;
+    put(&client, 30).await?;
+    let mut wire = RawSubscription::start(&client, "inbox", 30, LONG_S).await?;
+    let all = handles(&wire.collect(30).await?);
+    let extend = |at: usize| SubscribeExtend { receipt_handles: all[at..=at].to_vec(), visibility_timeout: LONG_S };
+    let mut expected = Vec::from_iter(all[..26].chunks(2).map(|two| (ack(two.to_vec()), two.to_vec(), "")));
+    expected.extend([
+        (ack(vec!["forged".to_owned()]), vec!["forged".to_owned()], "RECEIPT_HANDLE_INVALID"),
+        (ack(all[..27].to_vec()), all[..27].to_vec(), ""),
+        (Action::Extend(extend(26)), all[26..27].to_vec(), "RECEIPT_HANDLE_STALE"),
+        (Action::Extend(extend(27)), all[27..28].to_vec(), ""),
+        (ack(all[27..].to_vec()), all[27..].to_vec(), ""),
+    ]);
+    for (action, ..) in &expected {
+        wire.ask(action.clone()).await?;
+        wire.ask(credit(1)).await?;
+    }
+    // This ends the stream, but only after the requests before it have their results.
+    wire.ask(credit(1_000)).await?;
+    for (_, handles, code) in expected {
+        let results = wire.settled().await?;
+        assert_eq!(codes(&results), vec![code; handles.len()]);
+        assert_eq!(Vec::from_iter(results.into_iter().map(|result| result.receipt_handle)), handles);
+    }
+    assert_eq!(wire.end().await?.map(|status| status.code()), Some(Code::InvalidArgument));
     Ok(())
 }
 

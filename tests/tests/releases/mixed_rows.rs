@@ -2,6 +2,7 @@
 //! shared, compressed bodies.
 
 use anyhow::ensure;
+use bascule_api::client::subscription::Following;
 use bascule_tests::Outcome;
 use bascule_tests::archives::everything;
 use bascule_tests::backup::TestBackup;
@@ -10,6 +11,8 @@ use bascule_tests::client::Client;
 use bascule_tests::nodes::{Nodes, Plan};
 use bascule_tests::released::{Release, ReleasedBinaries};
 use bascule_tests::table_size::{ORDERS, put_orders};
+use bascule_tests::wait::WAIT_TIMEOUT;
+use tokio::time::timeout;
 
 use super::rolling::replace;
 use crate::providers::setup::cli;
@@ -30,6 +33,18 @@ async fn ensure_complete(nodes: &Nodes, client: &Client) -> Outcome {
     Ok(())
 }
 
+/// Takes ten new events through a subscription with more credits than an old build allows in one receive.
+async fn subscribe(client: &Client) -> Outcome {
+    let following = Following { queue_name: "live".to_owned(), credits: 1_000, visibility_timeout: Some(600) };
+    let mut subscription = client.session().subscribe(following).await?;
+    for _ in 0..10 {
+        let message = timeout(WAIT_TIMEOUT, subscription.message()).await??;
+        subscription.ack(vec![message.receipt_handle]).await?;
+        ensure!(subscription.settled().await?.iter().all(|result| result.error_code.is_empty()));
+    }
+    Ok(subscription.close().await.map(drop)?)
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_from_both_builds_is_delivered_and_restored_whole() -> Outcome {
     let name = "releases::mixed_rows::a_backlog_from_both_builds_is_delivered_and_restored_whole";
@@ -42,9 +57,11 @@ async fn a_backlog_from_both_builds_is_delivered_and_restored_whole() -> Outcome
     client.archive("orders", "default", "").await?;
     cli(nodes.node(1)?, "target pause --rule paused --id paused")?;
     put_orders(&client, 10).await?;
+    client.queued("live", ORDERS).await?;
     for number in nodes.numbers() {
         replace(&mut nodes, number, &Program::Daemon.find()?).await?;
         put_orders(&nodes.client(1).await?, 10).await?;
+        subscribe(&nodes.client(number).await?).await?;
     }
     let refused = cli(nodes.node(1)?, "bus update default --store-uncompressed true").err();
     ensure!(format!("{refused:?}").contains("FEATURE_NOT_READY"), "{refused:?}");

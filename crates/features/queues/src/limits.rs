@@ -2,6 +2,7 @@
 
 use bascule_api::limits::SUBSCRIBE_CREDITS_MAX_COUNT;
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STALLED_LIMIT_MS};
+use bascule_statemachine::limits::SETTLE_LIMIT_ROWS;
 
 /// Pause in a long poll after a shard group reported visible messages but returned none.
 pub const RECEIVE_PAUSE_MS: u64 = 100;
@@ -41,6 +42,12 @@ pub const SUBSCRIBE_LIMIT_CREDITS: u32 = SUBSCRIBE_CREDITS_MAX_COUNT;
 /// Maximum receipt handles per request on a stream.
 pub const SUBSCRIBE_LIMIT_RECEIPTS: usize = 100;
 
+/// Maximum acks on a stream that are applied and audited as one call, if they arrive together.
+pub const SUBSCRIBE_JOINED_LIMIT_ACKS: usize = 10;
+
+/// With at least this visibility timeout, a busy subscription receives its next messages while acks are applied.
+pub const SUBSCRIBE_OVERLAP_VISIBILITY_MS: u64 = 10_000;
+
 /// Interval at which an idle subscription rechecks its caller, its queue and the group leaders.
 pub const SUBSCRIBE_CHECK_INTERVAL_MS: u64 = 2_000;
 
@@ -60,6 +67,7 @@ pub const MESSAGE_LIMIT_BYTES: u32 = 1_048_576;
 pub const MESSAGE_LIMIT_MIN_BYTES: u32 = 1_024;
 
 const _: () = assert!(RECEIVE_LIMIT_MESSAGES <= SUBSCRIBE_LIMIT_CREDITS);
+const _: () = assert!(SUBSCRIBE_JOINED_LIMIT_ACKS * SUBSCRIBE_LIMIT_RECEIPTS <= SETTLE_LIMIT_ROWS);
 const _: () = assert!(SUBSCRIBE_PAUSE_FIRST_MS <= SUBSCRIBE_PAUSE_LIMIT_MS);
 
 // Idle streams must wake often enough not to count as stalled.

@@ -26,7 +26,7 @@ use prost::{Enumeration, Message, Oneof};
 pub use archive::{
     AppendLog, ArchiveEventRow, ArchiveMinuteRow, ArchiveStamp, ArchiveTotalsRow, ExpireArchive, NewLogEvent,
 };
-pub use body::{BodyOwnersRow, BodyRef, BodyRow};
+pub use body::{BodyRef, BodyRow, PageRow};
 pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
 pub use order::{

@@ -4,7 +4,7 @@ use crate::codec::frame::is_sized;
 use crate::codec::shard::*;
 use crate::level::Feature;
 use crate::level::table::levels;
-use crate::limits::SMALL_RECEIVE_LIMIT_ROWS;
+use crate::limits::{MEDIUM_RECEIVE_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SMALL_RECEIVE_LIMIT_ROWS};
 
 levels! {
     struct Entry: Base { time_ms, only_in_term, commands };
@@ -29,7 +29,7 @@ levels! {
     struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies };
     struct BodyRef: SharedBodies { number, bytes, archive, minute };
     struct BodyRow: SharedBodies { event_id, stamp_hash, frame };
-    struct BodyOwnersRow: SharedBodies { count, is_archived };
+    struct PageRow: SharedBodies { used_slots, values };
     enum FinalStatus: Base { Unspecified, Delivered, DeadLettered, Cancelled, Undecryptable, Expired };
     struct Outcome: Base { sequence, target, terminal as FinalStatus, reason };
     struct Checkpoint: Base { watermark, outcomes };
@@ -159,9 +159,16 @@ levels! {
     };
 }
 
+/// The most messages that a receive may ask for with each feature, in rising order.
+pub const RECEIVE_LIMITS: [(Feature, usize); 3] = [
+    (Feature::Base, SMALL_RECEIVE_LIMIT_ROWS),
+    (Feature::LargeReceives, MEDIUM_RECEIVE_LIMIT_ROWS),
+    (Feature::LargerReceives, RECEIVE_LIMIT_ROWS),
+];
+
 fn receive_level(receive: &Receive) -> u32 {
-    let is_large = receive.limit as usize > SMALL_RECEIVE_LIMIT_ROWS;
-    if is_large { Feature::LargeReceives.level() } else { Feature::Base.level() }
+    let enough = RECEIVE_LIMITS.into_iter().find(|(_, limit)| receive.limit as usize <= *limit);
+    enough.map_or(Feature::LargerReceives, |(feature, _)| feature).level()
 }
 
 fn frame_level(frame: &[u8]) -> u32 {

@@ -103,6 +103,8 @@ fn shard_commands_need_the_level_of_their_newest_part() {
         (Kind::Enqueue(Enqueue { delay_s: 1, ..Enqueue::default() }), 1),
         (Kind::Receive(shard_wire::Receive { limit: 10, ..shard_wire::Receive::default() }), 0),
         (Kind::Receive(shard_wire::Receive { limit: 11, ..shard_wire::Receive::default() }), 2),
+        (Kind::Receive(shard_wire::Receive { limit: 100, ..shard_wire::Receive::default() }), 2),
+        (Kind::Receive(shard_wire::Receive { limit: 101, ..shard_wire::Receive::default() }), 3),
         (Kind::Measure(Measure::default()), 1),
         (Kind::ForgetReplay(0), 1),
         (Kind::AuditRecord(Bytes::new()), 1),

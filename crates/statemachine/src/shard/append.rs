@@ -4,15 +4,13 @@
 use bascule_model::uid::{Sequence, Uid};
 
 use super::ordered;
-use crate::codec::shard::{
-    Append, BodyRef, DeadLetterRow, DirectTarget, Event, FinalStatus, MessageRow, Redeliver, RefRow, Stamp,
-};
+use crate::codec::shard::{Append, BodyRef, DeadLetterRow, DirectTarget, Event, FinalStatus, Redeliver, RefRow, Stamp};
 use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_tracked_apart};
 use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, archive, bodies, event_rows, quarantine, queue, rows, size};
+use crate::shard::{Error, archive, bodies, event_rows, messages, quarantine, queue, rows, size};
 use crate::table_ids::Table;
 
 /// Appends the events in order.
@@ -57,7 +55,7 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     // Any other event is soon deleted, so a body would only add a row.
     let needs_body = messages > 0 || references > 0 || waits || (has_row && archived.is_some());
     let body =
-        if needs_body { bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row)) } else { None };
+        if needs_body { bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row))? } else { None };
     if has_row {
         event_rows::insert(ctx, sequence, event, references + chains, body);
     }
@@ -105,9 +103,8 @@ fn direct(
         let end = match why_gone(ctx, event, direct)? {
             Some(reason) => ctx.outcome(FinalStatus::Cancelled, reason),
             None => {
-                let message = ctx.message(event, body, direct.target)?;
-                ctx.put_message(direct.queue, sequence, direct.target, &message);
-                size::message_added(ctx, (direct.queue, sequence, direct.target), &message)?;
+                let message = messages::add_direct(ctx, (direct.queue, sequence, direct.target), (event, body))?;
+                size::message_added(ctx, message.position, &message.row)?;
                 ctx.outcome(FinalStatus::Delivered, "")
             }
         };
@@ -122,10 +119,10 @@ pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliv
     let Some(event) = &redeliver.event else { return Ok(Reply::Appended(Vec::new())) };
     let Redeliver { queue, sequence, target, .. } = *redeliver;
     if queue != 0 {
-        match ctx.fetch::<MessageRow>(&rows::message(queue, sequence, target))? {
+        match messages::get(ctx, (queue, sequence, target))? {
             None => return Ok(Reply::Appended(Vec::new())),
-            Some(row) if row.due_ms > ctx.meta.time_ms => return Ok(Reply::Appended(vec![Sequence(0)])),
-            Some(row) => queue::remove(ctx, (queue, sequence, target), &row)?,
+            Some(message) if message.row.due_ms > ctx.meta.time_ms => return Ok(Reply::Appended(vec![Sequence(0)])),
+            Some(message) => queue::remove(ctx, &message)?,
         }
     } else if !redeliver.is_copy && !take_dead_letter(ctx, event.bus, rows::dead_letter(event.bus, sequence, target))? {
         return Ok(Reply::Appended(Vec::new()));

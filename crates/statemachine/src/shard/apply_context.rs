@@ -20,7 +20,9 @@ use crate::key::{Key, Range};
 use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
+use crate::shard::bodies::OwnerPages;
 use crate::shard::facts::Facts;
+use crate::shard::messages::{self, MessagePages, VisiblePages};
 use crate::shard::new_events::NewEvents;
 use crate::shard::reply::Effect;
 use crate::shard::{Error, event_rows, read, rows, usage};
@@ -61,8 +63,13 @@ impl FinishedTargets {
 
 /// Wraps the overlay, and caches rows that are read once per entry and written back at its end.
 pub(super) struct ShardApplyContext<'entry, 'rows> {
-    overlay: &'entry mut Overlay<'rows>,
+    pub(super) overlay: &'entry mut Overlay<'rows>,
     pub(super) meta: MetaRow,
+    pub(super) message_pages: MessagePages,
+    pub(super) visible_pages: VisiblePages,
+    pub(super) owner_pages: OwnerPages,
+    /// Whether a caller waits for this replica's replies.
+    pub(super) is_awaited: bool,
     counts: BTreeMap<u64, CountRow>,
     done: BTreeMap<u64, FinishedTargets>,
     /// The range of sequence numbers whose finished targets are all loaded into `done`.
@@ -80,7 +87,7 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
 }
 
 impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
-    pub(super) fn open(overlay: &'entry mut Overlay<'rows>, time_ms: u64) -> Result<Self, Error> {
+    pub(super) fn open(overlay: &'entry mut Overlay<'rows>, time_ms: u64, is_awaited: bool) -> Result<Self, Error> {
         let mut meta = read::meta(overlay)?;
         // INVARIANT SH-3: group time never goes back, regardless of the entry's timestamp.
         meta.time_ms = meta.time_ms.max(time_ms);
@@ -88,6 +95,10 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             overlay,
             new_events: NewEvents { sequences: meta.next_sequence..meta.next_sequence, events: Vec::new() },
             meta,
+            message_pages: MessagePages::new(Table::MessagePages),
+            visible_pages: VisiblePages::new(Table::VisiblePages),
+            owner_pages: OwnerPages::new(Table::BodyOwners),
+            is_awaited,
             counts: BTreeMap::new(),
             done: BTreeMap::new(),
             done_read: 0..0,
@@ -116,6 +127,9 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             self.sweep()?;
         }
         usage::write(&mut self)?;
+        self.message_pages.write(self.overlay);
+        self.visible_pages.write(self.overlay);
+        self.owner_pages.write(self.overlay);
         for (uid, row) in &self.counts {
             self.overlay.put(rows::count(*uid), codec::encode(row));
         }
@@ -155,7 +169,15 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     }
 
     pub(super) fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+        debug_assert!(!matches!(range.table, Table::Messages | Table::Visible), "this would miss the pages");
         Ok(self.overlay.scan(range, limit_rows)?)
+    }
+
+    /// See [`messages::scan`].
+    pub(super) fn scan_with_pages(&mut self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+        self.message_pages.write(self.overlay);
+        self.visible_pages.write(self.overlay);
+        messages::scan(self.overlay, range, limit_rows)
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {
@@ -346,14 +368,6 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             row.stamp_hash = Bytes::copy_from_slice(&stamp_hash(stamp));
         }
         Ok(row)
-    }
-
-    /// Stores a message in a queue. The queue must not have a tombstone.
-    pub(super) fn put_message(&mut self, queue: u64, sequence: u64, target: u64, row: &MessageRow) {
-        // INVARIANT SH-4: a message has exactly one `Visible` row, at its due time.
-        self.put(rows::message(queue, sequence, target), row);
-        self.overlay.put(rows::visible(queue, row.due_ms, sequence, target), Bytes::new());
-        self.effect(Effect::MessagesVisible { queue: Uid(queue), at_ms: row.due_ms });
     }
 
     /// Prefetches the finished targets of these events, up to `limit_rows`. Most have none, so one scan is cheaper than

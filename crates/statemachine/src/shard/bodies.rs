@@ -14,10 +14,11 @@ use bytes::Bytes;
 
 use crate::codec;
 use crate::codec::frame::{counted_bytes, is_sized};
-use crate::codec::shard::{ArchiveEventRow, BodyOwnersRow, BodyRef, BodyRow, Event, EventRow, MessageRow, stamp_hash};
+use crate::codec::shard::{ArchiveEventRow, BodyRef, BodyRow, Event, EventRow, MessageRow, stamp_hash};
 use crate::key::{Key, Part, Range};
 use crate::ports::tables::Read;
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::pages::OpenPages;
 use crate::shard::{Error, rows};
 use crate::table_ids::Table;
 
@@ -25,7 +26,27 @@ use crate::table_ids::Table;
 // references, except that a row of `Bodies` with one reference has no count. So an archive has counts only for the
 // events that other rows still need.
 const INCONSISTENT: Error = Error::Inconsistent { table: Table::Bodies, invariant: "SH-21" };
-const SOLE_OWNER: BodyOwnersRow = BodyOwnersRow { count: 1, is_archived: false };
+const SOLE_OWNER: Owners = Owners { count: 1, is_archived: false };
+/// Fewer neighbouring bodies are read faster one by one than by a scan.
+const SCAN_MIN_BODIES: usize = 4;
+
+pub(super) type OwnerPages = OpenPages<3, 2>;
+
+/// A record of `BodyOwners`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Owners {
+    /// The number of rows and messages that refer to the body.
+    pub(super) count: u64,
+    /// Whether an archive still needs the body, so that it outlasts them.
+    pub(super) is_archived: bool,
+}
+
+impl Owners {
+    pub(super) fn of(body: BodyRef, record: Option<[u64; 2]>) -> Option<Self> {
+        let stored = record.map(|[count, is_archived]| Self { count, is_archived: is_archived == 1 });
+        stored.or((body.archive == 0).then_some(SOLE_OWNER))
+    }
+}
 
 impl BodyRef {
     pub(super) fn key(self) -> Key {
@@ -35,16 +56,8 @@ impl BodyRef {
         }
     }
 
-    pub(super) fn owners_key(self) -> Key {
-        match self.archive {
-            0 => Key::new(Table::BodyOwners, [0, self.number].map(Part::Number)),
-            archive => Key::new(Table::BodyOwners, [archive, self.minute, self.number].map(Part::Number)),
-        }
-    }
-
-    /// Whether these owners need no row.
-    fn is_implied(self, owners: BodyOwnersRow) -> bool {
-        self.archive == 0 && owners == SOLE_OWNER
+    pub(super) const fn owners_key(self) -> [u64; 3] {
+        [self.archive, self.minute, self.number]
     }
 }
 
@@ -55,8 +68,8 @@ pub(super) fn add_for_event(
     event: &Event,
     archived: Option<BodyRef>,
     count: u64,
-) -> Option<BodyRef> {
-    let stamp = event.stamp.as_ref().filter(|_| is_sized(&event.frame))?;
+) -> Result<Option<BodyRef>, Error> {
+    let Some(stamp) = event.stamp.as_ref().filter(|_| is_sized(&event.frame)) else { return Ok(None) };
     let body = match archived {
         Some(body) => {
             // It takes a number too, because a group without any skips the search for references.
@@ -68,11 +81,8 @@ pub(super) fn add_for_event(
             insert(ctx, &BodyRow { event_id: event.event_id.clone(), stamp_hash, frame: event.frame.clone() })
         }
     };
-    let owners = BodyOwnersRow { count, is_archived: archived.is_some() };
-    if !body.is_implied(owners) {
-        ctx.put(body.owners_key(), &owners);
-    }
-    Some(body)
+    set_owners(ctx, body, Owners { count, is_archived: archived.is_some() })?;
+    Ok(Some(body))
 }
 
 fn insert(ctx: &mut ShardApplyContext<'_, '_>, row: &BodyRow) -> BodyRef {
@@ -83,11 +93,11 @@ fn insert(ctx: &mut ShardApplyContext<'_, '_>, row: &BodyRow) -> BodyRef {
 }
 
 /// Moves a stored event's frame to a body, if it can have one. Returns whether the row has changed.
-pub(super) fn move_from_event(ctx: &mut ShardApplyContext<'_, '_>, row: &mut EventRow) -> bool {
-    let Some(event) = row.event.as_mut() else { return false };
-    let Some(body) = add_for_event(ctx, event, None, 1) else { return false };
+pub(super) fn move_from_event(ctx: &mut ShardApplyContext<'_, '_>, row: &mut EventRow) -> Result<bool, Error> {
+    let Some(event) = row.event.as_mut() else { return Ok(false) };
+    let Some(body) = add_for_event(ctx, event, None, 1)? else { return Ok(false) };
     (event.frame, row.body) = (Bytes::new(), Some(body));
-    true
+    Ok(true)
 }
 
 /// Moves a new message's own frame to a body, if it can have one, so that a receive need not write it again.
@@ -99,31 +109,30 @@ pub(super) fn move_from_message(ctx: &mut ShardApplyContext<'_, '_>, row: &mut M
     }
 }
 
-pub(super) fn owners(read: &dyn Read, body: BodyRef) -> Result<BodyOwnersRow, Error> {
-    rows::fetch(read, &body.owners_key())?.or((body.archive == 0).then_some(SOLE_OWNER)).ok_or(INCONSISTENT)
+fn owners(ctx: &mut ShardApplyContext<'_, '_>, body: BodyRef) -> Result<Option<Owners>, Error> {
+    Ok(Owners::of(body, ctx.owner_pages.get(ctx.overlay, body.owners_key())?))
+}
+
+fn set_owners(ctx: &mut ShardApplyContext<'_, '_>, body: BodyRef, owners: Owners) -> Result<(), Error> {
+    let is_needed = owners.count > 0 && Owners::of(body, None) != Some(owners);
+    ctx.owner_pages.set(ctx.overlay, body.owners_key(), is_needed.then_some([owners.count, owners.is_archived.into()]))
 }
 
 /// Counts one more reference.
 pub(super) fn share(ctx: &mut ShardApplyContext<'_, '_>, body: BodyRef) -> Result<(), Error> {
-    let before = owners(ctx.rows(), body)?;
-    ctx.put(body.owners_key(), &BodyOwnersRow { count: before.count + 1, ..before });
-    Ok(())
+    let before = owners(ctx, body)?.ok_or(INCONSISTENT)?;
+    set_owners(ctx, body, Owners { count: before.count + 1, ..before })
 }
 
 /// Drops the reference of a deleted row, if it had one.
 pub(super) fn release(ctx: &mut ShardApplyContext<'_, '_>, body: Option<BodyRef>) -> Result<(), Error> {
     let Some(body) = body else { return Ok(()) };
-    let before = owners(ctx.rows(), body)?;
-    let after = BodyOwnersRow { count: before.count.checked_sub(1).ok_or(INCONSISTENT)?, ..before };
-    if after.count > 0 && !body.is_implied(after) {
-        ctx.put(body.owners_key(), &after);
-    } else if !body.is_implied(before) {
-        ctx.delete(body.owners_key());
-    }
+    let before = owners(ctx, body)?.ok_or(INCONSISTENT)?;
+    let after = Owners { count: before.count.checked_sub(1).ok_or(INCONSISTENT)?, ..before };
     if after.count == 0 && !after.is_archived {
         ctx.delete(body.key());
     }
-    Ok(())
+    set_owners(ctx, body, after)
 }
 
 /// Deletes expired events of an archive's minute without reading them. One that other rows need stays until the last
@@ -133,39 +142,59 @@ pub(super) fn release_archived(
     (archive, minute): (u64, u64),
     indexes: ops::Range<u64>,
 ) -> Result<(), Error> {
-    let mut needed = Vec::new();
-    if ctx.meta.bodies > 0 && !indexes.is_empty() {
-        let all = Range::all(Table::BodyOwners, [archive, minute]);
-        for (key, bytes) in ctx.scan(&Range { from: Some(indexes.start), to: Some(indexes.end), ..all }, usize::MAX)? {
-            needed.push(rows::number(&key, 2)?);
-            ctx.put(key, &BodyOwnersRow { is_archived: false, ..codec::decode(&bytes)? });
+    for number in indexes {
+        let body = BodyRef { number, bytes: 0, archive, minute };
+        match owners(ctx, body)? {
+            Some(owners) => set_owners(ctx, body, Owners { is_archived: false, ..owners })?,
+            None => ctx.delete(body.key()),
         }
-    }
-    for index in indexes.filter(|index| needed.binary_search(index).is_err()) {
-        ctx.delete(rows::archive_event(archive, minute, index));
     }
     Ok(())
 }
 
-fn load(read: &dyn Read, body: BodyRef) -> Result<BodyRow, Error> {
+fn decode(body: BodyRef, row: &Bytes) -> Result<BodyRow, Error> {
     if body.archive == 0 {
-        return rows::fetch(read, &body.key())?.ok_or(INCONSISTENT);
+        return Ok(codec::decode(row)?);
     }
-    let ArchiveEventRow { event_id, stamp_hash, frame, .. } = rows::fetch(read, &body.key())?.ok_or(INCONSISTENT)?;
+    let ArchiveEventRow { event_id, stamp_hash, frame, .. } = codec::decode(row)?;
     Ok(BodyRow { event_id, stamp_hash, frame })
 }
 
-/// Returns the row with its frame inside.
-pub(super) fn whole_event(read: &dyn Read, mut row: EventRow) -> Result<EventRow, Error> {
-    if let Some((body, event)) = row.body.take().zip(row.event.as_mut()) {
-        event.frame = load(read, body)?.frame;
+/// Returns the bodies in the given order. Neighbours, as in a backlog, are read by one scan.
+fn load(read: &dyn Read, bodies: &[BodyRef]) -> Result<Vec<BodyRow>, Error> {
+    let mut found = Vec::with_capacity(bodies.len());
+    for run in bodies.chunk_by(|one, next| [one.archive, one.minute, one.number + 1] == next.owners_key()) {
+        if run.len() < SCAN_MIN_BODIES {
+            for body in run {
+                found.push(decode(*body, &read.get(&body.key())?.ok_or(INCONSISTENT)?)?);
+            }
+            continue;
+        }
+        let (first, key) = (run[0], run[0].key());
+        let all = Range::all(key.table, key.numbers().take(key.parts.len() - 1));
+        let wanted = Range { from: Some(first.number), to: Some(first.number + run.len() as u64), ..all };
+        for (_, row) in read.scan(&wanted, run.len())? {
+            found.push(decode(first, &row)?);
+        }
     }
-    Ok(row)
+    if found.len() == bodies.len() { Ok(found) } else { Err(INCONSISTENT) }
 }
 
-/// Returns the row with all that its body holds inside.
-pub(super) fn whole_message(read: &dyn Read, row: MessageRow) -> Result<MessageRow, Error> {
-    let Some(body) = row.body else { return Ok(row) };
-    let BodyRow { event_id, stamp_hash, frame } = load(read, body)?;
-    Ok(MessageRow { event_id, stamp_hash, frame, body: None, ..row })
+/// Puts the frames into the rows that refer to a body.
+pub(super) fn fill_events(read: &dyn Read, rows: &mut [EventRow]) -> Result<(), Error> {
+    let bodies = load(read, &Vec::from_iter(rows.iter().filter_map(|row| row.body)))?;
+    for (row, body) in rows.iter_mut().filter(|row| row.body.is_some()).zip(bodies) {
+        row.body = None;
+        row.event.as_mut().ok_or(INCONSISTENT)?.frame = body.frame;
+    }
+    Ok(())
+}
+
+/// Puts all that a body holds into the rows that refer to one.
+pub(super) fn fill_messages(read: &dyn Read, rows: &mut [MessageRow]) -> Result<(), Error> {
+    let bodies = load(read, &Vec::from_iter(rows.iter().filter_map(|row| row.body)))?;
+    for (row, body) in rows.iter_mut().filter(|row| row.body.is_some()).zip(bodies) {
+        (row.event_id, row.stamp_hash, row.frame, row.body) = (body.event_id, body.stamp_hash, body.frame, None);
+    }
+    Ok(())
 }

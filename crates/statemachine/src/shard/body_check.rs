@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::uid::Uid;
 
 use crate::codec;
-use crate::codec::shard::{BodyOwnersRow, DeadLetterRow, EventRow, MessageRow};
+use crate::codec::shard::{DeadLetterRow, EventRow, MessageRow};
 use crate::key::{Key, Part, Range};
 use crate::ports::tables::Read;
-use crate::shard::bodies::owners;
-use crate::shard::{Error, archive_read, rows};
+use crate::shard::bodies::Owners;
+use crate::shard::{Error, archive_read, messages, pages, rows};
 use crate::table_ids::Table;
 
 /// A violation of SH-21, with the key of the body or count.
@@ -28,7 +28,7 @@ pub enum BodyFault {
 /// # Errors
 /// Fails if a row is unreadable.
 pub fn check(read: &dyn Read) -> Result<Vec<BodyFault>, Error> {
-    let all = |table| read.scan(&Range::all(table, []), usize::MAX);
+    let all = |table| messages::scan(read, &Range::all(table, []), usize::MAX);
     let mut found = Vec::new();
     for (_, row) in all(Table::Events)? {
         found.extend(codec::decode::<EventRow>(&row)?.body);
@@ -43,17 +43,20 @@ pub fn check(read: &dyn Read) -> Result<Vec<BodyFault>, Error> {
     for body in found {
         counts.entry(body.owners_key()).or_insert((body, 0)).1 += 1;
     }
+    let mut records = BTreeMap::from_iter(pages::scan(read, &Range::all(Table::BodyOwners, []), usize::MAX)?);
     let mut needed = BTreeSet::new();
     for (key, (body, count)) in counts {
-        let expected = BodyOwnersRow { count, is_archived: is_in_archive(read, &body.key())? };
+        let expected = Owners { count, is_archived: is_in_archive(read, &body.key())? };
+        let stored = Owners::of(body, records.remove(&key));
         if read.get(&body.key())?.is_none() {
             faults.push(BodyFault::Missing(body.key()));
-        } else if owners(read, body) != Ok(expected) {
-            faults.push(BodyFault::Miscounted(key.clone()));
+        } else if stored != Some(expected) {
+            faults.push(BodyFault::Miscounted(body.key()));
         }
-        needed.extend([key, body.key()]);
+        needed.insert(body.key());
     }
-    for (key, _) in [all(Table::Bodies)?, all(Table::BodyOwners)?, all(Table::ArchiveEvents)?].concat() {
+    faults.extend(records.into_keys().map(|key| BodyFault::Leaked(Key::new(Table::BodyOwners, key.map(Part::Number)))));
+    for (key, _) in [all(Table::Bodies)?, all(Table::ArchiveEvents)?].concat() {
         if !needed.contains(&key) && !is_in_archive(read, &key)? {
             faults.push(BodyFault::Leaked(key));
         }

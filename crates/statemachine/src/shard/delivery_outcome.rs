@@ -8,7 +8,7 @@ use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
 use crate::shard::facts::LetterFact;
 use crate::shard::reply::{Reply, StoredIn};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, bodies, rows, send, size};
+use crate::shard::{Error, bodies, messages, rows, send, size};
 use crate::table_ids::Table;
 
 /// Stores a dead letter in its queue. Without a queue, or if it was deleted, uses the bus's dead-letter table.
@@ -20,7 +20,7 @@ pub(super) fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, letter: &DeadLett
     match location {
         StoredIn::Queue(Uid(queue)) => {
             let message = letter_message(ctx, letter, row)?;
-            ctx.put_message(queue, letter.sequence, letter.target, &message);
+            messages::add(ctx, (queue, letter.sequence, letter.target), &message);
             size::message_added(ctx, (queue, letter.sequence, letter.target), &message)?;
         }
         StoredIn::Bus(Uid(bus)) => {
@@ -101,7 +101,7 @@ fn letter_message(
         bodies::move_from_message(ctx, &mut message);
         return Ok(message);
     }
-    if bodies::move_from_event(ctx, &mut row) {
+    if bodies::move_from_event(ctx, &mut row)? {
         ctx.put(rows::event(letter.sequence), &row);
     }
     if let Some(body) = row.body {

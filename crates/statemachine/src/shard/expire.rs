@@ -3,10 +3,10 @@
 //! A sweep inside apply would slow every entry, and an index by age would add a row per message. Because apply checks
 //! group time, replicas agree, and a wrong clock deletes nothing early.
 
-use crate::codec::shard::{DeadLetterRow, Expire, Item, MessageRow};
+use crate::codec::shard::{DeadLetterRow, Expire, Item};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, append, queue, rows};
+use crate::shard::{Error, append, messages, queue, rows};
 
 /// Deletes the listed rows that are expired in group time. The leader's claim is not sufficient.
 pub(super) fn expire(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire) -> Result<Reply, Error> {
@@ -23,12 +23,10 @@ fn is_old(ctx: &ShardApplyContext<'_, '_>, expire: &Expire, enqueued_ms: u64) ->
 }
 
 fn message(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
-    let key = rows::message(expire.uid, item.sequence, item.target);
-    let Some(row) = ctx.fetch::<MessageRow>(&key)?.filter(|row| is_old(ctx, expire, row.enqueued_ms)) else {
-        return Ok(false);
-    };
-    queue::remove(ctx, (expire.uid, item.sequence, item.target), &row)?;
-    Ok(true)
+    match messages::get(ctx, (expire.uid, item.sequence, item.target))? {
+        Some(message) if is_old(ctx, expire, message.row.enqueued_ms) => queue::remove(ctx, &message).map(|()| true),
+        _ => Ok(false),
+    }
 }
 
 fn dead_letter(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {

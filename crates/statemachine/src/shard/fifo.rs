@@ -10,7 +10,8 @@ use bascule_model::uid::Uid;
 
 use super::apply_context::ShardApplyContext;
 use super::chain::{Chain, INCONSISTENT};
-use super::reply::{Effect, LeasedMessage, Reply};
+use super::messages::{self, Message};
+use super::reply::{Effect, Reply};
 use super::token::Lookup;
 use super::{Error, queue, read, rows, token};
 use crate::codec::shard::{ChainRow, FifoReceive, MessageRow, Receive, Redrive, TokenRow};
@@ -41,8 +42,8 @@ fn chain_of(
     Ok(Some((chain, chain.row(ctx.rows())?.ok_or(INCONSISTENT)?)))
 }
 
-fn message(ctx: &ShardApplyContext<'_, '_>, queue: u64, sequence: u64) -> Result<MessageRow, Error> {
-    ctx.fetch(&rows::message(queue, sequence, queue))?.ok_or(INCONSISTENT)
+fn message(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, sequence: u64) -> Result<Message, Error> {
+    messages::get(ctx, (queue, sequence, queue))?.ok_or(INCONSISTENT)
 }
 
 /// Puts a new message last in its group. Like the next two, it ignores the messages of other queues.
@@ -86,7 +87,8 @@ pub(super) fn removed(
     if before.head == sequence {
         ctx.delete(head_key(queue, before));
         if let Some(row) = after {
-            index(ctx, queue, (chain, row), message(ctx, queue, row.head)?.due_ms);
+            let due_ms = message(ctx, queue, row.head)?.row.due_ms;
+            index(ctx, queue, (chain, row), due_ms);
         }
     }
     Ok(())
@@ -109,7 +111,7 @@ pub(super) fn receive(
         None => take(ctx, (receive, fifo), redrive, due_ms)?,
     };
     if let Some(attempt) = fifo.attempt.as_ref().filter(|_| !received.is_empty()) {
-        let (receipts, is_new) = (received.iter().map(|message| message.receipt).collect(), earlier.is_none());
+        let (receipts, is_new) = (received.iter().map(Message::receipt).collect(), earlier.is_none());
         let row = TokenRow { receipts, hidden_until_ms: due_ms, ..earlier.unwrap_or_default() };
         if is_new {
             token::record(ctx, attempt, row)?;
@@ -117,25 +119,21 @@ pub(super) fn receive(
             ctx.put(rows::token(attempt.bus, token::mac_of(attempt)?), &row);
         }
     }
-    Ok(Reply::Received(received))
+    queue::reply(ctx, received)
 }
 
 /// Hides the messages of an earlier receive again, unless one of them has changed.
-fn repeat(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    earlier: &TokenRow,
-    due_ms: u64,
-) -> Result<Option<Vec<LeasedMessage>>, Error> {
+fn repeat(ctx: &mut ShardApplyContext<'_, '_>, earlier: &TokenRow, due_ms: u64) -> Result<Option<Vec<Message>>, Error> {
     let mut unchanged = Vec::new();
     for receipt in &earlier.receipts {
-        match ctx.fetch::<MessageRow>(&rows::message(receipt.queue, receipt.sequence, receipt.target))? {
-            Some(row) if (row.received, row.due_ms) == (receipt.received, earlier.hidden_until_ms) => {
-                unchanged.push((*receipt, row))
+        match queue::of_receipt(ctx, *receipt)? {
+            Some(it) if (it.row.received, it.row.due_ms) == (receipt.received, earlier.hidden_until_ms) => {
+                unchanged.push(it)
             }
             _ => return Ok(None),
         }
     }
-    unchanged.into_iter().map(|(receipt, row)| queue::hide(ctx, receipt, row, due_ms).map(Some)).collect()
+    unchanged.into_iter().map(|message| queue::hide(ctx, message, due_ms).map(Some)).collect()
 }
 
 /// Takes the visible start of one group after the other.
@@ -144,18 +142,20 @@ fn take(
     (receive, fifo): (&Receive, &FifoReceive),
     redrive: Option<&Redrive>,
     due_ms: u64,
-) -> Result<Vec<LeasedMessage>, Error> {
+) -> Result<Vec<Message>, Error> {
     let (queue, now_ms, mut left) = (receive.queue, ctx.meta.time_ms, receive.limit as usize);
     let (mut received, mut bytes) = (Vec::new(), 0);
     'groups: for head in due_heads(ctx, queue, left)? {
         if left == 0 {
             break;
         }
-        let (chain, row) = chain_of(ctx, queue, &message(ctx, queue, head)?)?.ok_or(INCONSISTENT)?;
+        let first = message(ctx, queue, head)?;
+        let (chain, row) = chain_of(ctx, queue, &first.row)?.ok_or(INCONSISTENT)?;
         let (followers, before) =
             (chain.followers(ctx.rows(), row, if fifo.heads_only { 0 } else { left - 1 })?, received.len());
         for sequence in [head].into_iter().chain(followers) {
-            let row = message(ctx, queue, sequence)?;
+            let message = message(ctx, queue, sequence)?;
+            let row = &message.row;
             let redrive = redrive.filter(|redrive| row.received >= redrive.after);
             // Only a head moves, so that the dead-letter queue gets a group in order too.
             if row.due_ms > now_ms || (redrive.is_some() && received.len() > before) {
@@ -164,8 +164,8 @@ fn take(
             (left, bytes) = (left - 1, bytes + row.counted_bytes());
             match redrive {
                 _ if bytes > RECEIVE_LIMIT_BYTES && !received.is_empty() => break 'groups,
-                Some(redrive) => queue::redrive_message(ctx, (queue, sequence, queue), row, redrive)?,
-                None => received.push(queue::lease(ctx, (queue, sequence, queue), row, due_ms)?),
+                Some(redrive) => queue::redrive_message(ctx, message, redrive)?,
+                None => received.push(queue::lease(ctx, message, due_ms)?),
             }
         }
     }

@@ -98,7 +98,7 @@ fn park(
         }
         StoredDelivery::Open(event) => {
             if applies_to(stamp(&event)?, detach) {
-                add(ctx, detach.target, pending.sequence, event, &row, budget);
+                add(ctx, detach.target, pending.sequence, event, &row, budget)?;
             }
         }
     }
@@ -139,7 +139,7 @@ fn reference_unread(
                 continue;
             }
             if let StoredDelivery::Open(event) = ctx.delivery_status(sequence, detach.target)? {
-                add(ctx, detach.target, sequence, event, &RefRow::default(), budget);
+                add(ctx, detach.target, sequence, event, &RefRow::default(), budget)?;
             }
         }
         if !full {
@@ -156,13 +156,14 @@ fn add(
     mut event: EventRow,
     row: &RefRow,
     budget: &mut RewriteBudget,
-) {
+) -> Result<(), Error> {
     // INVARIANT SH-2: the owner count grows with each reference.
     event.owners += 1;
     budget.bytes = budget.bytes.saturating_sub(event.encoded_len());
     budget.refs += 1;
     // The event may now wait for a long time, and its row changes with each reference.
-    bodies::move_from_event(ctx, &mut event);
+    bodies::move_from_event(ctx, &mut event)?;
     ctx.put(rows::event(sequence), &event);
     ctx.put(rows::reference(target, sequence), row);
+    Ok(())
 }

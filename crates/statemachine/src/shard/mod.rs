@@ -24,8 +24,10 @@ mod fifo;
 pub mod forward;
 mod guarded;
 mod lanes;
+pub mod messages;
 pub mod new_events;
 mod ordered;
+mod pages;
 pub mod payload_rows;
 pub mod put_attempts;
 pub mod quarantine;
@@ -98,11 +100,24 @@ pub struct ApplyOutput {
 /// # Errors
 /// Fails if rows are corrupt or the entry is from a newer build. A client or former leader cannot cause an error.
 pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<ApplyOutput, Error> {
+    apply_on_replica(overlay, term, entry, true)
+}
+
+/// Like [`apply`], with the same rows and effects. Unless a caller awaits the replies, they hold no messages.
+///
+/// # Errors
+/// Fails like [`apply`].
+pub fn apply_on_replica(
+    overlay: &mut Overlay<'_>,
+    term: u64,
+    entry: &Entry,
+    is_awaited: bool,
+) -> Result<ApplyOutput, Error> {
     if entry.only_in_term != 0 && entry.only_in_term != term {
         return Ok(ApplyOutput { replies: vec![Reply::Deposed; entry.commands.len()], ..ApplyOutput::default() });
     }
     let kinds = validate::known(entry)?;
-    let mut ctx = ShardApplyContext::open(overlay, entry.time_ms)?;
+    let mut ctx = ShardApplyContext::open(overlay, entry.time_ms, is_awaited)?;
     let mut replies = Vec::with_capacity(kinds.len());
     for kind in kinds {
         replies.push(match validate::refusal(kind) {

@@ -6,10 +6,10 @@ use crate::codec;
 use crate::codec::shard::DeadLetterRow;
 use crate::key::Key;
 use crate::ports::tables::Read;
-use crate::shard::Error;
 use crate::shard::archive_read::ArchivedEvent;
 use crate::shard::read::{stored_event, stored_message};
 use crate::shard::stored::{StoredEvent, StoredMessage};
+use crate::shard::{Error, messages};
 use crate::table_ids::Table;
 
 /// A row with an encrypted payload.
@@ -23,23 +23,26 @@ pub enum StoredPayload {
     Message(StoredMessage),
 }
 
-/// Decodes a row, or returns `None` if its table holds no payloads. A body is taken from `read`, once for each row
-/// that refers to it.
+/// Returns the payloads in a row of any table. A body is taken from `read`, once for each reference to it.
 ///
 /// # Errors
 /// Fails if the row is corrupt.
-pub fn decode(read: &dyn Read, key: &Key, row: &Bytes) -> Result<Option<StoredPayload>, Error> {
-    Ok(Some(match key.table {
-        Table::Events => StoredPayload::Event(stored_event(read, codec::decode(row)?)?),
+pub fn decode<'a>(
+    read: &'a dyn Read,
+    key: &Key,
+    row: &Bytes,
+) -> Result<impl Iterator<Item = Result<StoredPayload, Error>> + use<'a>, Error> {
+    let (mut event, mut messages) = (None, messages::in_row(key, row)?);
+    match key.table {
+        Table::Events => event = Some(StoredPayload::Event(stored_event(read, codec::decode(row)?)?)),
         Table::ArchiveEvents => {
-            let event = ArchivedEvent::from_row(key.numbers().last().unwrap_or_default(), codec::decode(row)?);
-            StoredPayload::Archived(event.ok_or(Error::Inconsistent { table: key.table, invariant: "SH-14" })?)
+            let archived = ArchivedEvent::from_row(key.numbers().last().unwrap_or_default(), codec::decode(row)?);
+            let archived = archived.ok_or(Error::Inconsistent { table: key.table, invariant: "SH-14" })?;
+            event = Some(StoredPayload::Archived(archived));
         }
-        Table::Messages => StoredPayload::Message(stored_message(read, codec::decode(row)?)?),
-        Table::DeadLetters => StoredPayload::Message(stored_message(
-            read,
-            codec::decode::<DeadLetterRow>(row)?.message.unwrap_or_default(),
-        )?),
-        _ => return Ok(None),
-    }))
+        Table::DeadLetters => messages.push(codec::decode::<DeadLetterRow>(row)?.message.unwrap_or_default()),
+        _ => {}
+    }
+    let messages = messages.into_iter().map(|row| stored_message(read, row).map(StoredPayload::Message));
+    Ok(event.map(Ok).into_iter().chain(messages))
 }

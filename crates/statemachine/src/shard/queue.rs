@@ -6,6 +6,7 @@ use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Sett
 use crate::key::Range;
 use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::messages::{self, Message};
 use crate::shard::reply::{LeasedMessage, Reply, SettleResult};
 use crate::shard::stored::{REDRIVE_SOURCE, StoredMessage};
 use crate::shard::{Error, bodies, rows, size};
@@ -28,9 +29,8 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
     if let Some(fifo) = &receive.fifo {
         return fifo::receive(ctx, (receive, fifo), redrive, due_ms);
     }
-    let mut received = Vec::new();
-    let mut bytes = 0;
-    let found = ctx.scan(&visible, limit_rows)?;
+    let found = ctx.scan_with_pages(&visible, limit_rows)?;
+    let (mut received, mut bytes) = (Vec::with_capacity(found.len()), 0);
     // INVARIANT SH-12: the messages found get a new due time, and no later message can be due before now.
     let mut due_from_ms = match found.last() {
         Some((last, _)) if found.len() >= limit_rows => rows::number(last, 1)?,
@@ -38,32 +38,35 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
         _ => ctx.meta.time_ms,
     };
     for (key, _) in found {
-        let (sequence, target) = (rows::number(&key, 2)?, rows::number(&key, 3)?);
-        let row: Option<MessageRow> = ctx.fetch(&rows::message(receive.queue, sequence, target))?;
-        // INVARIANT SH-4: every row of `Visible` has its message.
-        let row = row.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
-        bytes += row.counted_bytes();
+        let message = messages::get(ctx, (receive.queue, rows::number(&key, 2)?, rows::number(&key, 3)?))?;
+        // INVARIANT SH-4: every index entry has its message.
+        let message = message.ok_or(Error::Inconsistent { table: Table::Messages, invariant: "SH-4" })?;
+        bytes += message.row.counted_bytes();
         if bytes > RECEIVE_LIMIT_BYTES && !received.is_empty() {
-            due_from_ms = row.due_ms;
+            due_from_ms = message.row.due_ms;
             break;
         }
-        if let Some(redrive) = redrive.filter(|redrive| row.received >= redrive.after) {
-            redrive_message(ctx, (receive.queue, sequence, target), row, redrive)?;
-            continue;
+        match redrive.filter(|redrive| message.row.received >= redrive.after) {
+            Some(redrive) => redrive_message(ctx, message, redrive)?,
+            None => received.push(lease(ctx, message, due_ms)?),
         }
-        received.push(lease(ctx, (receive.queue, sequence, target), row, due_ms)?);
     }
     ctx.count(receive.queue)?.due_from_ms = due_from_ms;
-    Ok(Reply::Received(received))
+    reply(ctx, received)
+}
+
+/// Adds the bodies to received messages. A replica that answers nobody returns no messages, and so reads no body.
+pub(super) fn reply(ctx: &ShardApplyContext<'_, '_>, received: Vec<Message>) -> Result<Reply, Error> {
+    let received = received.into_iter().filter(|_| ctx.is_awaited);
+    let (receipts, mut rows): (Vec<_>, Vec<_>) = received.map(|it| (it.receipt(), it.into_row())).unzip();
+    bodies::fill_messages(ctx.rows(), &mut rows)?;
+    let leased = |(receipt, row)| LeasedMessage { receipt, message: StoredMessage(row) };
+    Ok(Reply::Received(receipts.into_iter().zip(rows).map(leased).collect()))
 }
 
 /// Counts a receive, and hides the message.
-pub(super) fn lease(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    (queue, sequence, target): (u64, u64, u64),
-    mut row: MessageRow,
-    due_ms: u64,
-) -> Result<LeasedMessage, Error> {
+pub(super) fn lease(ctx: &mut ShardApplyContext<'_, '_>, mut message: Message, due_ms: u64) -> Result<Message, Error> {
+    let row = &mut message.row;
     if row.received == 0 {
         row.first_received_ms = ctx.meta.time_ms;
     }
@@ -71,41 +74,36 @@ pub(super) fn lease(
         fifo.received_ms = ctx.meta.time_ms;
     }
     row.received = row.received.saturating_add(1);
-    hide(ctx, Receipt { queue, sequence, target, received: row.received }, row, due_ms)
+    hide(ctx, message, due_ms)
 }
 
-pub(super) fn hide(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    receipt: Receipt,
-    mut row: MessageRow,
-    due_ms: u64,
-) -> Result<LeasedMessage, Error> {
-    set_due(ctx, receipt, &mut row, due_ms)?;
-    Ok(LeasedMessage { receipt, message: StoredMessage(bodies::whole_message(ctx.rows(), row)?) })
+pub(super) fn hide(ctx: &mut ShardApplyContext<'_, '_>, mut message: Message, due_ms: u64) -> Result<Message, Error> {
+    messages::set_due(ctx, &mut message, due_ms)?;
+    fifo::due_changed(ctx, message.position.0, message.position.1, &message.row)?;
+    Ok(message)
 }
 
 /// Moves a message to the dead-letter queue, and resets its receive count. As in SQS, it keeps its age unless the queues
 /// are FIFO queues.
 pub(super) fn redrive_message(
     ctx: &mut ShardApplyContext<'_, '_>,
-    (queue, sequence, target): (u64, u64, u64),
-    row: MessageRow,
+    message: Message,
     to: &Redrive,
 ) -> Result<(), Error> {
-    remove_rows(ctx, (queue, sequence, target), &row)?;
+    remove_from_queue(ctx, &message)?;
+    let ((queue, mut sequence, mut target), row) = (message.position, message.into_row());
     let received_before = if to.keeps_count { row.received_before.saturating_add(row.received) } else { 0 };
     let mut row = MessageRow { received: 0, received_before, first_received_ms: 0, due_ms: ctx.meta.time_ms, ..row };
     row.attributes.retain(|attribute| attribute.name != REDRIVE_SOURCE);
     row.attributes.push(Attribute { name: REDRIVE_SOURCE.to_owned(), value: to.source.clone() });
     ctx.facts.moved(queue, to.queue);
-    let (mut sequence, mut target) = (sequence, target);
     if row.fifo.is_some() {
         (sequence, target, row.enqueued_ms) = (ctx.meta.next_sequence, to.queue, ctx.meta.time_ms);
         ctx.meta.next_sequence += 1;
         append::report_since(ctx, sequence);
         fifo::added(ctx, to.queue, sequence, &row)?;
     }
-    ctx.put_message(to.queue, sequence, target, &row);
+    messages::add(ctx, (to.queue, sequence, target), &row);
     size::message_added(ctx, (to.queue, sequence, target), &row)
 }
 
@@ -114,23 +112,19 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
     let mut settled = Vec::with_capacity(settle.settlements.len());
     for settlement in &settle.settlements {
         let Some(receipt) = settlement.receipt else { continue };
-        let key = rows::message(receipt.queue, receipt.sequence, receipt.target);
-        settled.push(match ctx.fetch::<MessageRow>(&key)? {
+        settled.push(match of_receipt(ctx, receipt)? {
             None => SettleResult::Gone,
-            Some(row) if is_stale(receipt, &row) => SettleResult::Stale,
-            Some(mut row) => match settlement.visible_in_ms {
+            Some(message) if is_stale(receipt, &message.row) => SettleResult::Stale,
+            Some(mut message) => match settlement.visible_in_ms {
                 // As in SQS, the receipt of a FIFO queue expires with the visibility timeout.
-                None if row.fifo.is_some() && row.due_ms <= ctx.meta.time_ms => SettleResult::Stale,
+                None if message.row.fifo.is_some() && message.row.due_ms <= ctx.meta.time_ms => SettleResult::Stale,
                 None => {
-                    remove(ctx, (receipt.queue, receipt.sequence, receipt.target), &row)?;
+                    remove(ctx, &message)?;
                     SettleResult::Deleted
                 }
                 Some(visible_in_ms) => {
-                    let due_ms = later(ctx, visible_in_ms);
-                    if settlement.unseen {
-                        row.received -= 1;
-                    }
-                    set_due(ctx, receipt, &mut row, due_ms)?;
+                    message.row.received -= u32::from(settlement.unseen);
+                    hide(ctx, message, later(ctx, visible_in_ms))?;
                     SettleResult::Moved
                 }
             },
@@ -139,11 +133,15 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
     Ok(Reply::Settled(settled))
 }
 
+/// Returns a receipt's message, even if the receipt is stale.
+pub(super) fn of_receipt(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt) -> Result<Option<Message>, Error> {
+    messages::get(ctx, (receipt.queue, receipt.sequence, receipt.target))
+}
+
 /// Deletes a received message, unless the receipt is stale. Returns whether it did.
 pub(super) fn take(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt) -> Result<bool, Error> {
-    let Receipt { queue, sequence, target, .. } = receipt;
-    match ctx.fetch::<MessageRow>(&rows::message(queue, sequence, target))? {
-        Some(row) if !is_stale(receipt, &row) => remove(ctx, (queue, sequence, target), &row).map(|()| true),
+    match of_receipt(ctx, receipt)? {
+        Some(message) if !is_stale(receipt, &message.row) => remove(ctx, &message).map(|()| true),
         _ => Ok(false),
     }
 }
@@ -153,42 +151,18 @@ const fn is_stale(receipt: Receipt, row: &MessageRow) -> bool {
     row.received != receipt.received || row.received == 0
 }
 
-pub(super) fn remove(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    position: (u64, u64, u64),
-    row: &MessageRow,
-) -> Result<(), Error> {
-    remove_rows(ctx, position, row)?;
-    bodies::release(ctx, row.body)
+pub(super) fn remove(ctx: &mut ShardApplyContext<'_, '_>, message: &Message) -> Result<(), Error> {
+    remove_from_queue(ctx, message)?;
+    bodies::release(ctx, message.row.body)
 }
 
 /// Deletes a message from its queue, but keeps its body.
-fn remove_rows(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    (queue, sequence, target): (u64, u64, u64),
-    row: &MessageRow,
-) -> Result<(), Error> {
-    // INVARIANT SH-4: the `Visible` row is deleted with its message.
-    ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
-    ctx.delete(rows::message(queue, sequence, target));
-    fifo::removed(ctx, queue, sequence, row)?;
-    size::message_removed(ctx, (queue, sequence, target), row)
+fn remove_from_queue(ctx: &mut ShardApplyContext<'_, '_>, message: &Message) -> Result<(), Error> {
+    messages::delete(ctx, message)?;
+    fifo::removed(ctx, message.position.0, message.position.1, &message.row)?;
+    size::message_removed(ctx, message.position, &message.row)
 }
 
 fn later(ctx: &ShardApplyContext<'_, '_>, more_ms: u64) -> u64 {
     ctx.meta.time_ms.saturating_add(more_ms.min(VISIBILITY_LIMIT_MS))
-}
-
-fn set_due(
-    ctx: &mut ShardApplyContext<'_, '_>,
-    receipt: Receipt,
-    row: &mut MessageRow,
-    due_ms: u64,
-) -> Result<(), Error> {
-    let Receipt { queue, sequence, target, .. } = receipt;
-    // INVARIANT SH-4: the `Visible` row moves with the message's due time.
-    ctx.delete(rows::visible(queue, row.due_ms, sequence, target));
-    row.due_ms = due_ms;
-    ctx.put_message(queue, sequence, target, row);
-    fifo::due_changed(ctx, queue, sequence, row)
 }

@@ -15,7 +15,7 @@ use crate::key::Range;
 use crate::limits::{EVENTS_SCAN_CHUNK_ROWS, EXPIRY_SCAN_CHUNK_ROWS};
 use crate::ports::tables::Read;
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, bodies, event_scan, rows};
+use crate::shard::{Error, bodies, event_scan, messages, rows};
 use crate::table_ids::Table;
 
 /// An event at or above the watermark.
@@ -56,12 +56,13 @@ pub fn pending_events(read: &dyn Read, from: Sequence, limit_rows: usize) -> Res
     Ok(events)
 }
 
-pub(super) fn stored_message(read: &dyn Read, row: MessageRow) -> Result<StoredMessage, Error> {
-    bodies::whole_message(read, row).map(StoredMessage)
+pub(super) fn stored_message(read: &dyn Read, mut row: MessageRow) -> Result<StoredMessage, Error> {
+    bodies::fill_messages(read, std::slice::from_mut(&mut row))?;
+    Ok(StoredMessage(row))
 }
 
-pub(super) fn stored_event(read: &dyn Read, row: EventRow) -> Result<StoredEvent, Error> {
-    let row = bodies::whole_event(read, row)?;
+pub(super) fn stored_event(read: &dyn Read, mut row: EventRow) -> Result<StoredEvent, Error> {
+    bodies::fill_events(read, std::slice::from_mut(&mut row))?;
     // INVARIANT SH-7: append rejects an event without its ids or stamp.
     StoredEvent::from_row(row).ok_or(Error::Inconsistent { table: Table::Events, invariant: "SH-7" })
 }
@@ -123,7 +124,9 @@ pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>,
 /// Fails if a row is unreadable or corrupt.
 pub fn events(read: &dyn Read, sequences: &[u64], mut visit: impl FnMut(Sequence, StoredEvent)) -> Result<(), Error> {
     for run in event_scan::runs(sequences, EVENTS_SCAN_CHUNK_ROWS) {
-        for (sequence, row) in event_scan::read(read, run)? {
+        let (sequences, mut rows): (Vec<_>, Vec<_>) = event_scan::read(read, run)?.into_iter().unzip();
+        bodies::fill_events(read, &mut rows)?;
+        for (sequence, row) in sequences.into_iter().zip(rows) {
             visit(Sequence(sequence), stored_event(read, row)?);
         }
     }
@@ -184,7 +187,7 @@ pub fn visible_from(
     // Start at the known lower bound, or the scan would step over all keys deleted since the last compaction.
     let from_ms = counts(read, queue)?.due_from_ms.max(from_ms);
     let range = Range { from: Some(from_ms), ..Range::all(Table::Visible, [queue.0]) };
-    let found = read.scan(&range, limit_rows)?.into_iter();
+    let found = messages::scan(read, &range, limit_rows)?.into_iter();
     found
         .map(|(key, _)| Ok((rows::number(&key, 1)?, Sequence(rows::number(&key, 2)?), Uid(rows::number(&key, 3)?))))
         .collect()
@@ -198,7 +201,7 @@ pub fn first_due(read: &dyn Read, queue: Uid, from_ms: u64) -> Result<Option<u64
     let counts = counts(read, queue)?;
     let (table, start_ms) =
         counts.heads_from_ms.map_or((Table::Visible, counts.due_from_ms), |ms| (Table::FifoHeads, ms));
-    let found = read.scan(&Range { from: Some(start_ms.max(from_ms)), ..Range::all(table, [queue.0]) }, 1)?;
+    let found = messages::scan(read, &Range { from: Some(start_ms.max(from_ms)), ..Range::all(table, [queue.0]) }, 1)?;
     found.first().map(|(key, _)| rows::number(key, 1)).transpose()
 }
 
@@ -208,7 +211,7 @@ pub fn first_due(read: &dyn Read, queue: Uid, from_ms: u64) -> Result<Option<u64
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage>, Error> {
-    let found = read.scan(&Range::all(Table::Messages, [queue.0]), 1)?;
+    let found = messages::scan(read, &Range::all(Table::Messages, [queue.0]), 1)?;
     found.first().map(|(_, bytes)| stored_message(read, codec::decode(bytes)?)).transpose()
 }
 
@@ -217,7 +220,7 @@ pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn message(read: &dyn Read, queue: Uid, sequence: Sequence, target: Uid) -> Result<Option<StoredMessage>, Error> {
-    rows::fetch(read, &rows::message(queue.0, sequence.0, target.0))?.map(|row| stored_message(read, row)).transpose()
+    messages::read(read, (queue.0, sequence.0, target.0))?.map(|it| stored_message(read, it.into_row())).transpose()
 }
 
 /// Returns up to `limit_rows` rows of a bus's dead-letter table, or messages of a queue, that follow `after`, in order.
@@ -237,7 +240,7 @@ pub fn dead_letters(
     let mut limit = limit_rows.saturating_add(1);
     loop {
         let range = Range { from: Some(after.0.0), ..Range::all(table, [uid.0]) };
-        let rows = read.scan(&range, limit)?;
+        let rows = messages::scan(read, &range, limit)?;
         let all = rows.len() < limit;
         found.clear();
         for (key, bytes) in rows {
@@ -277,7 +280,7 @@ pub fn stored_before(
         let mut from = first.0;
         loop {
             let chunk = Range { from: Some(from), ..Range::all(table, [uid.0]) };
-            let rows = read.scan(&chunk, EXPIRY_SCAN_CHUNK_ROWS)?;
+            let rows = messages::scan(read, &chunk, EXPIRY_SCAN_CHUNK_ROWS)?;
             let full = rows.len() == EXPIRY_SCAN_CHUNK_ROWS;
             let mut all_old = true;
             for (key, bytes) in rows {

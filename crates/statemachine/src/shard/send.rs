@@ -8,7 +8,7 @@ use super::{fifo, token};
 use crate::codec::shard::{KIND_SENT, MessageRow, SendMessages, StoreCode, StoreResult, TokenRow, public_sequence};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Effect, Reply};
-use crate::shard::{Error, bodies, queue, rows, size};
+use crate::shard::{Error, bodies, messages, queue, rows, size};
 
 /// Gives each message its own sequence number. The queue's uid takes the place of bus and target.
 pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> Result<Reply, Error> {
@@ -72,7 +72,7 @@ pub(super) fn store(
 ) -> Result<(), Error> {
     row.due_ms = ctx.meta.time_ms.saturating_add(u64::from(delay_s) * 1_000);
     bodies::move_from_message(ctx, &mut row);
-    ctx.put_message(queue, sequence, target, &row);
+    messages::add(ctx, (queue, sequence, target), &row);
     if delay_s > 0 {
         // Other index rows are empty, so delayed messages can be counted without reading their bodies.
         ctx.put(rows::visible(queue, row.due_ms, sequence, target), &delay_s);

@@ -24,11 +24,11 @@ impl SequenceBound {
         let Some((sequence, body)) = self.0 else { return false };
         let (position, next) = match key.table {
             Table::Events | Table::Exceptions | Table::Outcomes => (0, sequence),
-            Table::Refs | Table::Messages | Table::DeadLetters => (1, sequence),
-            Table::Visible | Table::FifoHeads => (2, sequence),
+            Table::Refs | Table::Messages | Table::MessagePages | Table::DeadLetters => (1, sequence),
+            Table::Visible | Table::VisiblePages | Table::FifoHeads => (2, sequence),
             Table::EventIds | Table::ChainFollowers => (3, sequence),
             Table::Bodies => (0, body),
-            Table::BodyOwners if key.parts.first() == Some(&Part::Number(0)) => (1, body),
+            Table::BodyOwners if key.parts.first() == Some(&Part::Number(0)) => (2, body),
             _ => return false,
         };
         matches!(key.parts.get(position), Some(Part::Number(number)) if *number >= next)

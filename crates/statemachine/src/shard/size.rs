@@ -26,7 +26,7 @@ pub(super) fn measure(ctx: &mut ShardApplyContext<'_, '_>, measure: Measure) -> 
     loop {
         // An event can have several messages, and some of those at the first sequence number may already be counted.
         let range = Range { from: Some(size.sequence), ..Range::all(Table::Messages, [queue]) };
-        let found = ctx.scan(&range, limit_rows)?;
+        let found = ctx.scan_with_pages(&range, limit_rows)?;
         let all = found.len() < limit_rows;
         let before = size;
         for (key, bytes) in found {

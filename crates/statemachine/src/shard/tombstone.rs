@@ -2,12 +2,12 @@
 
 use super::fifo;
 use crate::codec;
-use crate::codec::shard::{DeadLetterRow, MessageRow, Tombstone, TombstoneRow};
+use crate::codec::shard::{DeadLetterRow, Tombstone, TombstoneRow};
 use crate::key::Range;
 use crate::limits::{SCAN_CHUNK_ROWS, TOMBSTONE_LIMIT_ROWS, TOMBSTONE_READ_LIMIT_BYTES};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, archive, bodies, rows, usage};
+use crate::shard::{Error, archive, bodies, messages, rows, usage};
 use crate::table_ids::Table;
 
 /// Writes the tombstone first, so that nothing new is stored under the uid (SH-5), then deletes existing rows.
@@ -24,7 +24,7 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
     dead_letters(ctx, tombstone.uid, &mut left)?;
     let mut more = archive::delete_before(ctx, tombstone.uid, u64::MAX, &mut left)?;
     for table in [Table::Visible, Table::DeadLetters] {
-        more |= !ctx.scan(&Range::all(table, [tombstone.uid]), 1)?.is_empty();
+        more |= !ctx.scan_with_pages(&Range::all(table, [tombstone.uid]), 1)?.is_empty();
     }
     let rows = u32::try_from(TOMBSTONE_LIMIT_ROWS - left).unwrap_or(u32::MAX);
     Ok(Reply::TombstoneAdded { rows, more })
@@ -33,18 +33,20 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
 /// Deletes messages by scanning `Visible`, whose rows are small and list every message (SH-4).
 fn messages(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, left: &mut usize) -> Result<(), Error> {
     let mut read_bytes = 0;
-    for (key, _) in ctx.scan(&Range::all(Table::Visible, [queue]), *left / 2)? {
-        let message = rows::message(queue, rows::number(&key, 2)?, rows::number(&key, 3)?);
+    for (key, _) in ctx.scan_with_pages(&Range::all(Table::Visible, [queue]), *left / 2)? {
+        let (sequence, target) = (rows::number(&key, 2)?, rows::number(&key, 3)?);
         // Without bodies, the step must delete as many messages as that of an older build, which reads none.
         if ctx.meta.bodies > 0
-            && let Some(row) = ctx.fetch::<MessageRow>(&message)?
+            && let Some(message) = messages::get(ctx, (queue, sequence, target))?
         {
-            read_bytes += row.frame.len();
-            fifo::removed(ctx, queue, rows::number(&key, 2)?, &row)?;
-            bodies::release(ctx, row.body)?;
+            read_bytes += message.row.frame.len();
+            fifo::removed(ctx, queue, sequence, &message.row)?;
+            bodies::release(ctx, message.row.body)?;
+            messages::delete(ctx, &message)?;
+        } else {
+            ctx.delete(rows::message(queue, sequence, target));
+            ctx.delete(key);
         }
-        ctx.delete(message);
-        ctx.delete(key);
         *left -= 2;
         if read_bytes >= TOMBSTONE_READ_LIMIT_BYTES {
             break;

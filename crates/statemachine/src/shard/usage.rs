@@ -125,7 +125,7 @@ const fn is_at_end(cursor: UsageCursor) -> bool {
 
 /// Returns some rows from the cursor on, and the cursor after them. Rows with the same sequence number stay together.
 fn next_rows(
-    ctx: &ShardApplyContext<'_, '_>,
+    ctx: &mut ShardApplyContext<'_, '_>,
     table: Table,
     cursor: UsageCursor,
 ) -> Result<(Vec<(Key, Bytes)>, UsageCursor), Error> {
@@ -134,11 +134,11 @@ fn next_rows(
     let sequence_of = |(key, _): &(Key, Bytes)| key.numbers().nth(range.prefix.len()).unwrap_or_default();
     let mut limit_rows = SCAN_CHUNK_ROWS;
     loop {
-        let mut found = ctx.scan(&range, limit_rows)?;
+        let mut found = ctx.scan_with_pages(&range, limit_rows)?;
         let Some(sequence) = found.get(limit_rows - 1).map(sequence_of) else {
-            let later =
-                |owner: u64| ctx.scan(&Range { from: Some(owner.saturating_add(1)), ..Range::all(table, []) }, 1);
-            let next = match owner.map(later).transpose()?.unwrap_or_default().first() {
+            let later = owner.map(|owner| Range { from: Some(owner.saturating_add(1)), ..Range::all(table, []) });
+            let next = match later.map(|later| ctx.scan_with_pages(&later, 1)).transpose()?.unwrap_or_default().first()
+            {
                 Some((key, _)) => UsageCursor { owner: rows::number(key, 0)?, sequence: 0, ..cursor },
                 None => UsageCursor { stage: cursor.stage + 1, ..UsageCursor::default() },
             };

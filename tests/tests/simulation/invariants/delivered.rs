@@ -24,7 +24,8 @@ pub(super) fn check(sim: &SimState) -> Vec<String> {
     for group in &sim.env.shards {
         let Some(rows) = leaders_rows(sim, *group) else { return vec![format!("nobody has {group}")] };
         for (key, row) in rows.scan(&Range::all(Table::DeadLetters, []), usize::MAX).unwrap() {
-            let Ok(Some(StoredPayload::Message(letter))) = payload_rows::decode(&*rows, &key, &row) else {
+            let found = payload_rows::decode(&*rows, &key, &row).map(|mut payloads| payloads.next());
+            let Ok(Some(Ok(StoredPayload::Message(letter)))) = found else {
                 return vec![format!("the dead letter {key:?} of {group} is unreadable")];
             };
             ended.insert((letter.event_id().unwrap().0, key.numbers().last().unwrap()));

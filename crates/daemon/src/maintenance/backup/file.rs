@@ -25,6 +25,7 @@ use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::Key;
 use bascule_statemachine::level;
+use bascule_statemachine::shard::messages;
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::{keys, record};
 
@@ -142,7 +143,7 @@ impl BackupWriter {
         };
         let mut plain = group.0.to_be_bytes().to_vec();
         for (key, value) in rows {
-            count(&mut self.contents, key);
+            count(&mut self.contents, key, value);
             plain.extend(record::field(&key.canonical()));
             plain.extend(record::field(value));
         }
@@ -250,7 +251,7 @@ impl<R: Read> BackupReader<R> {
         }
         // The record is authentic, so one that does not parse has an unknown table.
         let (group, rows) = parse(&plain).ok_or_else(|| FileError::Newer(self.backup.build.clone()))?;
-        rows.iter().for_each(|(key, _)| count(&mut self.contents, key));
+        rows.iter().for_each(|(key, row)| count(&mut self.contents, key, row));
         Ok(Some((group, rows)))
     }
 
@@ -318,14 +319,14 @@ fn parse(plain: &Bytes) -> Option<GroupRows> {
     Some((GroupId(u32::from_be_bytes(*group)), rows))
 }
 
-fn count(contents: &mut BackupContents, key: &Key) {
+fn count(contents: &mut BackupContents, key: &Key, row: &Bytes) {
     contents.rows += 1;
+    contents.queue_messages += messages::count_in_row(key, row) as u64;
     match key.table {
         Table::Buses => contents.event_buses += 1,
         Table::Rules => contents.rules += 1,
         Table::Queues => contents.queues += 1,
         Table::Events => contents.pending_events += 1,
-        Table::Messages => contents.queue_messages += 1,
         Table::DeadLetters => contents.dead_letters += 1,
         Table::ArchiveEvents => contents.archived_events += 1,
         _ => {}

@@ -109,9 +109,8 @@ async fn read_back(
             if stored.get(key).map_err(|error| invalid(error.to_string()))?.as_ref() != Some(row) {
                 return Err(invalid("it differs after the restore".to_owned()));
             }
-            if let Some(payload) =
-                payload_rows::decode(&*stored, key, row).map_err(|error| invalid(error.to_string()))?
-            {
+            for payload in payload_rows::decode(&*stored, key, row).map_err(|error| invalid(error.to_string()))? {
+                let payload = payload.map_err(|error| invalid(error.to_string()))?;
                 check.payload(payload).await.map_err(invalid)?;
             }
         }

@@ -21,7 +21,7 @@ const CLEAR_BYTES: usize = 1 + 4 + 8 + 8 + 8 + 4;
 
 /// Encodes a receipt as a handle.
 pub(super) fn write(keys: &HandleKeys, group: GroupId, receipt: &Receipt, received_at: Option<Millis>) -> String {
-    let mut bytes = Vec::with_capacity(CLEAR_BYTES + MAC_BYTES);
+    let mut bytes = Vec::with_capacity(CLEAR_BYTES + 8 + MAC_BYTES);
     bytes.push(if received_at.is_some() { TIMED_FORMAT } else { FORMAT });
     bytes.extend_from_slice(&group.0.to_be_bytes());
     bytes.extend_from_slice(&receipt.queue.to_be_bytes());

@@ -284,7 +284,9 @@ impl Handlers {
             message_attributes: bascule_handlers::message_attributes::to_api(payload.attributes),
             message_id: id.to_string(),
             receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
-            body: String::from_utf8_lossy(&payload.body).into_owned(),
+            // Checking valid text is much faster than the lossy conversion.
+            body: str::from_utf8(&payload.body)
+                .map_or_else(|_| String::from_utf8_lossy(&payload.body).into(), Into::into),
             receive_count: message.receive_count(),
             sent_time: Some(timestamp(message.enqueued())),
             first_received_time: Some(timestamp(message.first_received())),

@@ -8,6 +8,7 @@
 
 mod flow;
 mod requests;
+mod settle;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -15,36 +16,38 @@ use std::time::Duration;
 
 use bascule_statemachine::codec::shard::{FifoReceive, Receive};
 use futures_util::future::OptionFuture;
-use futures_util::{Stream, stream};
+use futures_util::{FutureExt as _, Stream, stream};
 use tokio::sync::{oneshot, watch};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::subscribe_response::Event;
 use bascule_api::v1::{
-    SettledReceipt, SubscribeMessages, SubscribeRequest, SubscribeResponse, SubscribeSettled, SubscribeState,
+    SubscribeMessages, SubscribeRequest, SubscribeResponse, SubscribeSettled, SubscribeState,
     SubscriptionState as State,
 };
 use bascule_handlers::{ApiService, queues};
+use bascule_ingress::errors;
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, STREAM_RETRY_MS};
 use bascule_ingress::stack::{OpenStream, OpeningStream, shutting_down};
-use bascule_ingress::{audit, errors};
 use bascule_model::ambient::TaskKind;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_permissions::operation::Operation;
-use bascule_statemachine::level::Feature;
-use bascule_statemachine::limits::{RECEIVE_LIMIT_ROWS, SMALL_RECEIVE_LIMIT_ROWS};
+use bascule_statemachine::level::RECEIVE_LIMITS;
+use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
 use bascule_statemachine::ports::query::LeaderQueryError;
-use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
+use bascule_statemachine::shard::reply::LeasedMessage;
 use bascule_view::View;
 
 use crate::Handlers;
+use crate::handlers;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::watches::Watch;
-use crate::handlers::{self, settlements};
-use crate::limits::{SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
+use crate::limits::{
+    SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_OVERLAP_VISIBILITY_MS, SUBSCRIBE_START_LIMIT_MS,
+};
 
 /// Returns the response stream of one subscription.
 pub(super) fn responses(
@@ -66,6 +69,9 @@ pub(super) fn responses(
     })
 }
 
+/// The client's next request, or the end of its side of the stream.
+type NextRequest = Result<Option<SubscribeAction>, Refusal>;
+
 enum SubscriptionPhase {
     Opening(Box<(Handlers, OpeningStream<SubscribeRequest>)>),
     Started(Box<Subscription>),
@@ -83,9 +89,15 @@ struct Subscription {
     watch: Option<Watch>,
     /// The groups that had messages at the last query and have not been asked since.
     unasked_groups: VecDeque<GroupId>,
+    /// The next such query, if it was started ahead.
+    next_groups: Option<oneshot::Receiver<Vec<GroupId>>>,
+    /// The results of the requests that are being applied.
+    settling: Option<oneshot::Receiver<Result<Vec<SubscribeSettled>, Refusal>>>,
     /// Whether a watch has ended since the last poll.
     expects_message: bool,
     changes: watch::Receiver<ControlIndex>,
+    /// What followed the last acks, if it was read with them.
+    deferred: Option<NextRequest>,
     /// The responses of the last step that have not been sent yet.
     events: VecDeque<Event>,
     /// The error that ends the stream after the last response is sent.
@@ -98,8 +110,8 @@ fn attach_request_id(refusal: Refusal, request_id: &str) -> Refusal {
 
 /// Returns how many messages one receive may take. Each receive is a replicated write, so large ones are cheaper.
 fn receive_limit(view: &View) -> u32 {
-    let is_large = view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::LargeReceives));
-    u32::try_from(if is_large { RECEIVE_LIMIT_ROWS } else { SMALL_RECEIVE_LIMIT_ROWS }).unwrap_or(u32::MAX)
+    let enabled = RECEIVE_LIMITS.into_iter().rfind(|(feature, _)| view.has(*feature));
+    u32::try_from(enabled.map_or(SMALL_RECEIVE_LIMIT_ROWS, |(_, limit)| limit)).unwrap_or(u32::MAX)
 }
 
 fn draining() -> Refusal {
@@ -131,7 +143,10 @@ impl Subscription {
             flow: FlowControl::new(credits),
             watch: None,
             unasked_groups: VecDeque::new(),
+            next_groups: None,
+            settling: None,
             expects_message: false,
+            deferred: None,
             events: VecDeque::new(),
             end: None,
             service,
@@ -149,6 +164,12 @@ impl Subscription {
                     self.opened.recheck()?;
                 }
                 return Ok(Some(event));
+            }
+            if let Some(settling) = self.settling.take() {
+                let responses =
+                    settling.await.map_err(|_| errors::internal("the request's task ended unexpectedly"))?;
+                self.events.extend(responses?.into_iter().map(Event::Settled));
+                continue;
             }
             if let Some(refusal) = self.end.take() {
                 return Err(refusal);
@@ -172,12 +193,7 @@ impl Subscription {
             return Ok(true);
         }
         // Process the client's requests before sending more.
-        let request = tokio::select! {
-            biased;
-            request = self.opened.next(requests::later) => Some(request?),
-            () = std::future::ready(()) => None,
-        };
-        match request {
+        match self.arrived_request().transpose()? {
             Some(Some(request)) => {
                 self.handle_request(request).await?;
                 return Ok(true);
@@ -212,7 +228,7 @@ impl Subscription {
     /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
     /// `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
-        self.unasked_groups.clear();
+        (self.unasked_groups, self.next_groups) = (VecDeque::new(), None);
         if !self.flow.has_found_messages() {
             self.service.check_majority()?;
         }
@@ -245,40 +261,81 @@ impl Subscription {
         Ok(true)
     }
 
+    /// Takes the client's next request without waiting for it.
+    fn arrived_request(&mut self) -> Option<NextRequest> {
+        self.deferred.take().or_else(|| self.opened.next(requests::later).now_or_never())
+    }
+
     async fn handle_request(&mut self, request: SubscribeAction) -> Result<(), Refusal> {
-        match request {
-            SubscribeAction::Credit(more) => self.flow.credit(more).map_err(|over| {
-                let reason = format!("the total of unused credits must be at most {SUBSCRIBE_LIMIT_CREDITS}");
-                let refusal = errors::field("Credit.Credits", reason, &over.value.to_string());
-                refusal.with_metadata("limit", SUBSCRIBE_LIMIT_CREDITS.to_string())
-            })?,
-            SubscribeAction::Settle { handles, visible_in_ms } => {
-                let audit = self
-                    .opened
-                    .begin(visible_in_ms.map_or(Operation::DeleteMessage, |_| Operation::ChangeMessageVisibility))?;
-                audit
-                    .enter(|| audit::note(|facts| facts.parameters = format!(r#"{{"entryCount":{}}}"#, handles.len())));
-                let (mut outcomes, of_group) = self.service.group_receipts(self.queue, handles, visible_in_ms);
-                audit.scope(self.service.apply_settlements(&mut outcomes, of_group)).await;
-                let results = outcomes.into_iter().map(|outcomes| settled(outcomes, visible_in_ms)).collect();
-                let response = SubscribeSettled { results };
-                audit.finish(Ok(&response));
-                audit.durable().await?;
-                self.events.push_back(Event::Settled(response));
+        let (requests, visible_in_ms, operation) = match request {
+            SubscribeAction::Credit(more) => return self.add_credits(more),
+            SubscribeAction::Settle { handles, visible_in_ms: None } => {
+                (self.with_next_acks(handles), None, Operation::DeleteMessage)
             }
+            SubscribeAction::Settle { handles, visible_in_ms } => {
+                (vec![handles], visible_in_ms, Operation::ChangeMessageVisibility)
+            }
+        };
+        let (audit, view) = (self.opened.begin(operation)?, self.service.services.view_store.current());
+        let is_last = self.deferred.is_none() && requests.len() < SUBSCRIBE_JOINED_LIMIT_ACKS;
+        self.settling =
+            Some(self.spawn(settle::apply(self.service.clone(), audit, self.queue, requests, visible_in_ms)));
+        if let Some(limit) = self.flow.credits_if_busy()
+            && is_last
+            && visible_in_ms.is_none()
+            && self.may_poll_during_acks(&view)
+        {
+            self.poll_queue(&view, limit).await;
         }
         Ok(())
     }
 
+    /// A FIFO queue's next messages wait for the acks. With a short timeout, the poll could get the acknowledged
+    /// messages again.
+    fn may_poll_during_acks(&self, view: &View) -> bool {
+        self.visibility_ms >= SUBSCRIBE_OVERLAP_VISIBILITY_MS
+            && view.queue_by_uid(self.queue).is_some_and(|queue| !queue.is_fifo())
+            && !self.service.stack.is_draining()
+    }
+
+    /// In a task of its own, a call frees its slot on the connections to other nodes even if the client stops reading.
+    fn spawn<T: Send + 'static>(&self, call: impl Future<Output = T> + Send + 'static) -> oneshot::Receiver<T> {
+        let (done, result) = oneshot::channel();
+        self.service.services.spawn.spawn(TaskKind::Call, Box::pin(async move { drop(done.send(call.await)) }));
+        result
+    }
+
+    /// Adds the acks that have arrived right after this one. Each replicated write costs more than its handles do.
+    fn with_next_acks(&mut self, first: Vec<String>) -> Vec<Vec<String>> {
+        let mut acks = vec![first];
+        while acks.len() < SUBSCRIBE_JOINED_LIMIT_ACKS && self.deferred.is_none() {
+            match self.arrived_request() {
+                Some(Ok(Some(SubscribeAction::Settle { handles, visible_in_ms: None }))) => acks.push(handles),
+                Some(Ok(Some(SubscribeAction::Credit(more)))) => self.deferred = self.add_credits(more).err().map(Err),
+                Some(other) => self.deferred = Some(other),
+                None => break,
+            }
+        }
+        acks
+    }
+
+    fn add_credits(&mut self, more: u32) -> Result<(), Refusal> {
+        self.flow.credit(more).map_err(|over| {
+            let reason = format!("the total of unused credits must be at most {SUBSCRIBE_LIMIT_CREDITS}");
+            let refusal = errors::field("Credit.Credits", reason, &over.value.to_string());
+            refusal.with_metadata("limit", SUBSCRIBE_LIMIT_CREDITS.to_string())
+        })
+    }
+
     /// Asks all leaders which groups have messages.
+    fn query_groups(&self) -> oneshot::Receiver<Vec<GroupId>> {
+        let (leaders, queue) = (Arc::clone(&self.service.services.leaders), self.queue);
+        self.spawn(async move { leaders.groups_with_messages(queue).await })
+    }
+
     async fn groups_with_messages(&mut self) -> VecDeque<GroupId> {
-        // In a task of its own, the query frees its slot on the connections to other nodes even if the client stops reading.
-        let (leaders, queue, (done, groups)) =
-            (Arc::clone(&self.service.services.leaders), self.queue, oneshot::channel());
-        let query = async move { drop(done.send(leaders.groups_with_messages(queue).await)) };
-        self.service.services.spawn.spawn(TaskKind::Call, Box::pin(query));
-        let groups = groups.await.unwrap_or_default();
-        self.service.state.group_turns.order(queue, groups).into()
+        let groups = self.next_groups.take().unwrap_or_else(|| self.query_groups()).await.unwrap_or_default();
+        self.service.state.group_turns.order(self.queue, groups).into()
     }
 
     /// Polls the groups that may have messages until one returns some.
@@ -323,6 +380,9 @@ impl Subscription {
                     // After a full receive, this group probably has more, and it may be cheaper than the others.
                     if received.len() < limit as usize {
                         self.unasked_groups = groups;
+                    } else if limit > RECEIVE_LIMIT_MESSAGES {
+                        // The leaders answer while this many messages are decrypted and sent.
+                        self.next_groups = Some(self.query_groups());
                     }
                     return self.send_messages(view, group, received).await;
                 }
@@ -382,18 +442,6 @@ const fn state_of(reason: Reason) -> Option<State> {
     }
 }
 
-fn settled((receipt_handle, result): settlements::ReceiptResult, visible_in_ms: Option<u64>) -> SettledReceipt {
-    let refusal = match (result, visible_in_ms) {
-        (Err(refusal), _) => Some(refusal),
-        // Acknowledging a deleted message succeeds, but changing its visibility fails.
-        (Ok(SettleResult::Stale), _) | (Ok(SettleResult::Gone), Some(_)) => Some(settlements::stale()),
-        (Ok(SettleResult::Deleted | SettleResult::Moved | SettleResult::Gone), _) => None,
-    };
-    let (error_code, error_message) =
-        refusal.map(|refusal| (refusal.reason.name().to_owned(), refusal.message)).unwrap_or_default();
-    SettledReceipt { receipt_handle, error_code, error_message }
-}
-
 /// Returns a human-readable description of a state.
 const fn state_description(state: State) -> &'static str {
     match state {
@@ -412,26 +460,6 @@ const fn state_description(state: State) -> &'static str {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn receipts_are_answered() {
-        let outcomes = |result| ("handle".to_owned(), result);
-        let refused = || Err(Refusal::new(Reason::ReceiptHandleInvalid, "none of this queue"));
-        for (result, visible_in_ms, code) in [
-            (Ok(SettleResult::Deleted), None, ""),
-            (Ok(SettleResult::Gone), None, ""),
-            (Ok(SettleResult::Moved), Some(0), ""),
-            (Ok(SettleResult::Gone), Some(0), "RECEIPT_HANDLE_STALE"),
-            (Ok(SettleResult::Stale), None, "RECEIPT_HANDLE_STALE"),
-            (Ok(SettleResult::Stale), Some(5), "RECEIPT_HANDLE_STALE"),
-            (refused(), None, "RECEIPT_HANDLE_INVALID"),
-            (refused(), Some(0), "RECEIPT_HANDLE_INVALID"),
-        ] {
-            let reported = settled(outcomes(result), visible_in_ms);
-            assert_eq!((reported.receipt_handle.as_str(), reported.error_code.as_str()), ("handle", code));
-            assert_eq!(reported.error_message.is_empty(), code.is_empty());
-        }
-    }
 
     #[test]
     fn failures_change_the_stream_state_or_end_it() {

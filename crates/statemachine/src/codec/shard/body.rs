@@ -37,15 +37,15 @@ pub struct BodyRow {
     pub frame: Bytes,
 }
 
-/// Row of `BodyOwners`.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
-pub struct BodyOwnersRow {
-    /// The number of rows that refer to the body.
-    #[prost(uint64, tag = "1")]
-    pub count: u64,
-    /// Whether an archive still needs the body, so that it outlasts those rows.
-    #[prost(bool, tag = "2")]
-    pub is_archived: bool,
+/// Row of `BodyOwners`, `MessagePages` and `VisiblePages`: the records of up to 32 neighbouring numbers.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct PageRow {
+    /// A bit for each number that has a record. The lowest is for the last number in the row's key.
+    #[prost(fixed32, tag = "1")]
+    pub used_slots: u32,
+    /// The records in order. Each is a fixed count of 64-bit little-endian numbers, which depends on the table.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub values: Bytes,
 }
 
 impl EventRow {

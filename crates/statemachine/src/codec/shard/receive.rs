@@ -10,7 +10,7 @@ pub struct Receive {
     /// The queue's uid.
     #[prost(uint64, tag = "1")]
     pub queue: u64,
-    /// Maximum number of messages, 1 to 100.
+    /// Maximum number of messages, 1 to 500.
     #[prost(uint32, tag = "2")]
     pub limit: u32,
     /// The visibility timeout.

@@ -7,10 +7,11 @@ use proptest::prelude::*;
 use bascule_model::uid::{Sequence, Uid};
 
 use super::{append, entry, event, run, sized_frame};
+use crate::codec;
 use crate::codec::frame::{counted_bytes, only_slot};
 use crate::codec::shard::{
-    ArchiveStamp, Checkpoint, DeadLetter, Detach, Event, Expire, ExpireArchive, Item, Kind, NewMessage, ParkedDelivery,
-    Receive, Redeliver, SendMessages, Settle, Settlement, Tombstone, stamp_hash,
+    ArchiveStamp, Checkpoint, DeadLetter, Detach, Event, Expire, ExpireArchive, Item, Kind, NewMessage, PageRow,
+    ParkedDelivery, Receive, Redeliver, SendMessages, Settle, Settlement, Tombstone, stamp_hash,
 };
 use crate::key::{Key, Part};
 use crate::level::NeedsLevel as _;
@@ -186,10 +187,13 @@ fn older_builds_are_never_sent_a_frame_that_they_cannot_read() {
 #[test]
 fn the_check_finds_each_kind_of_fault() {
     let key = |table, numbers: &[u64]| Key::new(table, numbers.iter().copied().map(Part::Number));
-    let (body, count) = (key(Table::Bodies, &[0]), key(Table::BodyOwners, &[0, 0]));
+    let (body, count) = (key(Table::Bodies, &[0]), key(Table::BodyOwners, &[0, 0, 0]));
+    let (other_count, page) =
+        (key(Table::BodyOwners, &[0, 0, 32]), PageRow { used_slots: 1, values: vec![2; 16].into() });
     for (changed, row, expected) in [
-        (body.clone(), None, BodyFault::Missing(body)),
-        (count.clone(), None, BodyFault::Miscounted(count)),
+        (body.clone(), None, BodyFault::Missing(body.clone())),
+        (count, None, BodyFault::Miscounted(body)),
+        (other_count.clone(), Some(codec::encode(&page)), BodyFault::Leaked(other_count)),
         (key(Table::Bodies, &[9]), Some(Bytes::new()), BodyFault::Leaked(key(Table::Bodies, &[9]))),
     ] {
         let mut rows = InMemory::default();

@@ -7,6 +7,7 @@ mod expiry;
 mod history;
 mod moves;
 mod naive;
+mod pages;
 mod replay;
 mod table;
 mod usage;

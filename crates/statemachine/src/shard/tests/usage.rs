@@ -8,10 +8,11 @@ use bascule_model::time::Millis;
 
 use super::{append, entry, event, run};
 use crate::codec::shard::{Append, CountUsage, Entry, Event, Expire, Item, Kind, Token, TokenShare, Tombstone};
+use crate::key::Range;
 use crate::overlay::InMemory;
 use crate::ports::tables::Read as _;
 use crate::shard::reply::Reply;
-use crate::shard::{put_attempts, read, rows, usage};
+use crate::shard::{messages, put_attempts, read, rows, usage};
 use crate::table_ids::Table;
 
 /// Takes one step, and returns whether more are needed.
@@ -21,9 +22,9 @@ fn count(rows: &mut InMemory, time_ms: u64) -> bool {
 
 fn assert_exact(stored: &InMemory) {
     let mut expected = BTreeMap::new();
-    for (key, row) in stored.rows() {
-        if matches!(key.table, Table::Events | Table::Messages | Table::DeadLetters) {
-            let (uid, bytes) = usage::owner_and_bytes(key, row).unwrap();
+    for table in [Table::Events, Table::Messages, Table::DeadLetters] {
+        for (key, row) in messages::scan(stored, &Range::all(table, []), usize::MAX).unwrap() {
+            let (uid, bytes) = usage::owner_and_bytes(&key, &row).unwrap();
             *expected.entry(uid).or_default() += bytes as u64;
         }
     }

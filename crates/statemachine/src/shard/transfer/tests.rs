@@ -35,7 +35,7 @@ fn transfer(lane: u8, floor: u64, rewind: bool, sent: &[Sent]) -> AppendTransfer
 /// Applies a transfer, and checks SH-17.
 fn run(rows: &mut InMemory, limits: Limits, time_ms: u64, transfer: &AppendTransfer) -> Vec<TransferResult> {
     let mut overlay = Overlay::over(rows);
-    let mut ctx = ShardApplyContext::open(&mut overlay, time_ms).unwrap();
+    let mut ctx = ShardApplyContext::open(&mut overlay, time_ms, true).unwrap();
     let reply = super::append(&mut ctx, transfer, limits).unwrap();
     ctx.close().unwrap();
     let batch = overlay.into_batch();

@@ -111,6 +111,11 @@ impl FlowControl {
         matches!(self.last, PollResult::Messages(1..))
     }
 
+    /// Returns the credits, if there are any and the last poll returned messages.
+    pub(super) const fn credits_if_busy(&self) -> Option<u32> {
+        if self.has_found_messages() && self.credits > 0 { Some(self.credits) } else { None }
+    }
+
     /// Returns the next action.
     pub(super) fn next(&mut self, now: BootMillis) -> FlowAction {
         // The first response confirms that the stream has started.

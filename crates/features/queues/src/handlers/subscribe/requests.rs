@@ -105,14 +105,14 @@ fn handles(action: &str, handles: Vec<String>) -> Result<Vec<String>, Refusal> {
     }
     let mut seen = BTreeSet::new();
     for (at, handle) in handles.iter().enumerate() {
-        let field = format!("{field}[{at}]");
+        let field = || format!("{field}[{at}]");
         if handle.len() > RECEIPT_LIMIT_CHARS {
             let reason = format!("it must be at most {RECEIPT_LIMIT_CHARS} characters");
-            return Err(errors::field(&field, reason, &handle.len().to_string()));
+            return Err(errors::field(&field(), reason, &handle.len().to_string()));
         }
         // Two results for one handle would be ambiguous.
         if !seen.insert(handle) {
-            return Err(errors::field(&field, "the handle is listed more than once", handle));
+            return Err(errors::field(&field(), "the handle is listed more than once", handle));
         }
     }
     Ok(handles)
