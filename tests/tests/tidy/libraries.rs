@@ -16,7 +16,7 @@ enum AllowedCrates {
 use AllowedCrates::{Every, InTests, Only, Running};
 
 /// Crates that only compute and never block or await.
-const PURE: &[&str] = &["model", "pattern", "policy", "schema", "statemachine"];
+const PURE: &[&str] = &["model", "pattern", "policy", "schema", "statemachine", "tables"];
 
 /// The test and benchmark packages, which may use any library.
 const OUTSIDE: &[&str] = &["tests", "benches"];

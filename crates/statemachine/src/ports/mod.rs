@@ -8,4 +8,5 @@ pub mod assignment;
 pub mod disk_space;
 pub mod propose;
 pub mod query;
-pub mod tables;
+
+pub use bascule_tables::port as tables;

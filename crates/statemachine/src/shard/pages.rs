@@ -125,7 +125,7 @@ pub(super) fn records<const K: usize, const N: usize>(key: &Key, row: &Bytes) ->
     Ok(keys.zip(page.values.iter().copied()).collect())
 }
 
-/// Returns the first `limit` records whose keys are in `range`.
+/// Returns the first `limit` records whose keys are in `range`. Its prefix must be shorter than those keys.
 pub(super) fn scan<const K: usize, const N: usize>(
     read: &dyn Read,
     range: &Range,
@@ -134,11 +134,12 @@ pub(super) fn scan<const K: usize, const N: usize>(
     let bounded = range.prefix.len();
     let from = range.from.map(|from| if bounded == K - 1 { from - from % SLOTS } else { from });
     let (pages, wanted) = (Range { from, ..range.clone() }, range.from.unwrap_or(0)..range.to.unwrap_or(u64::MAX));
+    let is_wanted = |(key, _): &Record<K, N>| key.get(bounded).is_some_and(|number| wanted.contains(number));
     let mut limit_rows = limit.div_ceil(EXPECTED_RECORDS);
     loop {
         let (rows, mut found) = (read.scan(&pages, limit_rows)?, Vec::new());
         for (key, row) in &rows {
-            found.extend(records(key, row)?.into_iter().filter(|(key, _)| wanted.contains(&key[bounded])));
+            found.extend(records(key, row)?.into_iter().filter(is_wanted));
             if found.len() >= limit {
                 break;
             }

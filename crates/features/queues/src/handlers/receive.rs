@@ -284,9 +284,7 @@ impl Handlers {
             message_attributes: bascule_handlers::message_attributes::to_api(payload.attributes),
             message_id: id.to_string(),
             receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
-            // Checking valid text is much faster than the lossy conversion.
-            body: str::from_utf8(&payload.body)
-                .map_or_else(|_| String::from_utf8_lossy(&payload.body).into(), Into::into),
+            body: text_of(&payload.body),
             receive_count: message.receive_count(),
             sent_time: Some(timestamp(message.enqueued())),
             first_received_time: Some(timestamp(message.first_received())),
@@ -301,6 +299,11 @@ impl Handlers {
             earlier_receive_count: message.earlier_receive_count(),
         }))
     }
+}
+
+/// Checking valid text is much faster than the lossy conversion.
+fn text_of(body: &[u8]) -> String {
+    str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body).into_owned(), str::to_owned)
 }
 
 handlers! {

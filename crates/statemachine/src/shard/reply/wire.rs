@@ -381,6 +381,6 @@ pub(crate) mod tests {
         let message = message::ReceivedMessage { receipt, row: Some(bare_row()) };
         let messages = vec![message; RECEIVE_LIMIT_ROWS + 1];
         let many = Some(Kind::Received(message::ReceivedMessages { messages }));
-        check(many, "too many received messages: 101 (the limit is 100)");
+        check(many, "too many received messages: 501 (the limit is 500)");
     }
 }
