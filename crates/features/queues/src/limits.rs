@@ -45,9 +45,6 @@ pub const SUBSCRIBE_LIMIT_RECEIPTS: usize = 100;
 /// Maximum acks on a stream that are applied and audited as one call, if they arrive together.
 pub const SUBSCRIBE_JOINED_LIMIT_ACKS: usize = 10;
 
-/// With at least this visibility timeout, a busy subscription receives its next messages while acks are applied.
-pub const SUBSCRIBE_OVERLAP_VISIBILITY_MS: u64 = 10_000;
-
 /// Interval at which an idle subscription rechecks its caller, its queue and the group leaders.
 pub const SUBSCRIBE_CHECK_INTERVAL_MS: u64 = 2_000;
 

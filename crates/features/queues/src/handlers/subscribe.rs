@@ -45,9 +45,7 @@ use crate::handlers;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::watches::Watch;
-use crate::limits::{
-    SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_OVERLAP_VISIBILITY_MS, SUBSCRIBE_START_LIMIT_MS,
-};
+use crate::limits::{SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
 
 /// Returns the response stream of one subscription.
 pub(super) fn responses(
@@ -280,7 +278,7 @@ impl Subscription {
         let is_last = self.deferred.is_none() && requests.len() < SUBSCRIBE_JOINED_LIMIT_ACKS;
         self.settling =
             Some(self.spawn(settle::apply(self.service.clone(), audit, self.queue, requests, visible_in_ms)));
-        if let Some(limit) = self.flow.credits_if_busy()
+        if let Some(limit) = self.flow.credits_if_busy(self.service.services.clock.boot(), self.visibility_ms)
             && is_last
             && visible_in_ms.is_none()
             && self.may_poll_during_acks(&view)
@@ -290,12 +288,9 @@ impl Subscription {
         Ok(())
     }
 
-    /// A FIFO queue's next messages wait for the acks. With a short timeout, the poll could get the acknowledged
-    /// messages again.
+    /// A FIFO queue's next messages wait for the acks.
     fn may_poll_during_acks(&self, view: &View) -> bool {
-        self.visibility_ms >= SUBSCRIBE_OVERLAP_VISIBILITY_MS
-            && view.queue_by_uid(self.queue).is_some_and(|queue| !queue.is_fifo())
-            && !self.service.stack.is_draining()
+        view.queue_by_uid(self.queue).is_some_and(|queue| !queue.is_fifo()) && !self.service.stack.is_draining()
     }
 
     /// In a task of its own, a call frees its slot on the connections to other nodes even if the client stops reading.

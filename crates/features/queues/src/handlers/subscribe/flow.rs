@@ -111,9 +111,11 @@ impl FlowControl {
         matches!(self.last, PollResult::Messages(1..))
     }
 
-    /// Returns the credits, if there are any and the last poll returned messages.
-    pub(super) const fn credits_if_busy(&self) -> Option<u32> {
-        if self.has_found_messages() && self.credits > 0 { Some(self.credits) } else { None }
+    /// Returns the credits, if there are any and the last poll returned messages within a tenth of the visibility
+    /// timeout. After a longer pause, a poll could overtake the acks of messages that have become visible again.
+    pub(super) fn credits_if_busy(&self, now: BootMillis, visibility_ms: u64) -> Option<u32> {
+        let is_busy = self.has_found_messages() && now.since(self.paused_until) < visibility_ms / 10;
+        Some(self.credits).filter(|credits| is_busy && *credits > 0)
     }
 
     /// Returns the next action.
@@ -248,6 +250,25 @@ mod tests {
                 (failed(State::Overloaded), vec![FlowAction::Report(State::Overloaded), pause(250)]),
             ],
         );
+    }
+
+    #[test]
+    fn a_stream_is_busy_only_shortly_after_it_got_messages() {
+        for (polled, after_ms, visibility_ms, expected) in [
+            (PollResult::Messages(4), 2_999, 30_000, Some(5)),
+            (PollResult::Messages(4), 3_000, 30_000, None),
+            (PollResult::Messages(4), 0, 0, None),
+            (PollResult::Messages(9), 0, 30_000, None),
+            (PollResult::Nothing, 0, 30_000, None),
+        ] {
+            let mut flow = FlowControl::new(9);
+            flow.record_poll(polled, BootMillis(1_000));
+            assert_eq!(
+                flow.credits_if_busy(BootMillis(1_000 + after_ms), visibility_ms),
+                expected,
+                "{polled:?} {after_ms}"
+            );
+        }
     }
 
     #[test]
