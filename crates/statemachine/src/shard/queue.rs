@@ -55,7 +55,7 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
     reply(ctx, received)
 }
 
-/// Adds the bodies to received messages. A replica that answers nobody returns no messages, and so reads no body.
+/// Returns the received messages with their bodies. If no caller waits on this replica, the reply is empty.
 pub(super) fn reply(ctx: &ShardApplyContext<'_, '_>, received: Vec<Message>) -> Result<Reply, Error> {
     let received = received.into_iter().filter(|_| ctx.is_awaited);
     let (receipts, mut rows): (Vec<_>, Vec<_>) = received.map(|it| (it.receipt(), it.into_row())).unzip();

@@ -30,7 +30,7 @@ pub(super) fn add_tombstone(ctx: &mut ShardApplyContext<'_, '_>, tombstone: Tomb
     Ok(Reply::TombstoneAdded { rows, more })
 }
 
-/// Deletes messages by scanning `Visible`, whose rows are small and list every message (SH-4).
+/// Deletes messages by scanning the index of due times, which is small and lists every message (SH-4).
 fn messages(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, left: &mut usize) -> Result<(), Error> {
     let mut read_bytes = 0;
     for (key, _) in ctx.scan_with_pages(&Range::all(Table::Visible, [queue]), *left / 2)? {
