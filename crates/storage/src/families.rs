@@ -9,14 +9,14 @@ use bascule_statemachine::table_ids::Table;
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, Options};
 
 use crate::limits::{
-    ARCHIVE_BLOCK_BYTES, BODY_BLOCK_BYTES, BODY_FIRST_LEVEL_BYTES, DELETIONS_RUN_ROWS, FILTER_KEY_BITS,
-    TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES, TABLE_STOP_FILES,
+    ARCHIVE_BLOCK_BYTES, BODY_BLOCK_BYTES, BODY_FIRST_LEVEL_BYTES, COMPRESSED_KIB_LIMIT_BYTES, DELETIONS_RUN_ROWS,
+    FILTER_KEY_BITS, TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES, TABLE_STOP_FILES,
 };
 
-/// Whether SST files are compressed, with zstd in the last level of archives and lz4 elsewhere.
+/// Whether SST files are compressed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// lz4 and zstd.
+    /// With lz4. All levels use the same codec, because a file can only move between such levels without a rewrite.
     #[default]
     On,
     /// No compression.
@@ -86,15 +86,24 @@ impl Family {
 pub(crate) struct FamilySettings {
     compression: Compression,
     cache: Cache,
+    /// What the options of the families with payloads start from.
+    for_payloads: Options,
 }
 
 impl FamilySettings {
-    pub(crate) fn new(compression: Compression) -> Self {
-        Self { compression, cache: Cache::new_lru_cache(TABLE_CACHE_BYTES) }
+    pub(crate) fn new(compression: Compression) -> Result<Self, rocksdb::Error> {
+        // Without the delay, RocksDB writes each file again after a read, only to clear its sequence numbers.
+        let for_payloads = Options::default().get_options_from_string(format!(
+            "bottommost_file_compaction_delay={};compression_opts={{max_compressed_bytes_per_kb={}}}",
+            u32::MAX,
+            COMPRESSED_KIB_LIMIT_BYTES
+        ))?;
+        Ok(Self { compression, cache: Cache::new_lru_cache(TABLE_CACHE_BYTES), for_payloads })
     }
 
     pub(crate) fn options(&self, family: Family) -> Options {
-        let (mut options, mut blocks) = (Options::default(), BlockBasedOptions::default());
+        let mut options = if family == Family::Main { Options::default() } else { self.for_payloads.clone() };
+        let mut blocks = BlockBasedOptions::default();
         options.set_write_buffer_size(TABLE_MEMTABLE_BYTES);
         options.set_max_write_buffer_number(2);
         options.set_level_zero_slowdown_writes_trigger(TABLE_SLOWDOWN_FILES);
@@ -119,16 +128,10 @@ impl FamilySettings {
             options.add_compact_on_deletion_collector_factory(2 * DELETIONS_RUN_ROWS, DELETIONS_RUN_ROWS, share);
         }
         options.set_block_based_table_factory(&blocks);
-        match self.compression {
-            Compression::On => {
-                options.set_compression_type(DBCompressionType::Lz4);
-                // Other rows are short-lived or small. Each compaction of a backlog would compress all of it again.
-                if family == Family::Archive {
-                    options.set_bottommost_compression_type(DBCompressionType::Zstd);
-                }
-            }
-            Compression::Off => options.set_compression_type(DBCompressionType::None),
-        }
+        options.set_compression_type(match self.compression {
+            Compression::On => DBCompressionType::Lz4,
+            Compression::Off => DBCompressionType::None,
+        });
         options
     }
 }

@@ -13,6 +13,9 @@ use crate::limits::{
 };
 use crate::tables::Database;
 
+/// RocksDB has seven levels by default.
+const LAST_LEVEL: i32 = 6;
+
 fn bytes_of(files: &[LiveFile]) -> usize {
     files.iter().map(|file| file.size).sum()
 }
@@ -28,6 +31,13 @@ fn is_mostly_deleted(files: &[LiveFile]) -> bool {
         && deletions > 0
         && 2 * deletions >= rows
         && kept_bytes <= LEFTOVER_KEPT_LIMIT_BYTES as u128
+}
+
+/// Returns all files together if they are mostly deleted, and then each such file of the last level. Deleted rows reach that level
+/// while a backup or a snapshot needs them, and RocksDB does not return to them.
+fn mostly_deleted(files: &[LiveFile]) -> impl Iterator<Item = &[LiveFile]> {
+    let of_last_level = files.iter().filter(|file| file.level == LAST_LEVEL).map(std::slice::from_ref);
+    std::iter::once(files).chain(of_last_level).filter(|files| is_mostly_deleted(files))
 }
 
 /// Returns the first run of small files. Files whose keys only grow never overlap, so RocksDB would keep one for each
@@ -60,10 +70,13 @@ impl Database {
         let fits = |files: &[LiveFile]| bytes_of(files) as u64 <= spare_bytes.min(LEFTOVER_LIMIT_BYTES);
         for (name, mut files) in families {
             let Some(((family, ..), handle)) = Family::parse(&name).zip(self.db.cf_handle(&name)) else { continue };
-            if is_mostly_deleted(&files) && fits(&files) && !pauses.contains_key(&name) {
-                self.compact(&handle, None, None)?;
-                let after = self.db.get_column_family_metadata_cf(&handle).size;
-                if after > (bytes_of(&files) as u64 / 4 * 3).max(LEFTOVER_PAUSE_BYTES) {
+            let deleted = mostly_deleted(&files).find(|part| fits(part)).filter(|_| !pauses.contains_key(&name));
+            if let Some(part) = deleted {
+                let first = part.iter().filter_map(|file| file.start_key.as_deref()).min();
+                self.compact(&handle, first, part.iter().filter_map(|file| file.end_key.as_deref()).max())?;
+                let others = (bytes_of(&files) - bytes_of(part)) as u64;
+                let after = self.db.get_column_family_metadata_cf(&handle).size.saturating_sub(others);
+                if after > (bytes_of(part) as u64 / 4 * 3).max(LEFTOVER_PAUSE_BYTES) {
                     pauses.insert(name, LEFTOVER_PAUSE_CALLS);
                 }
             } else if let Some(run) = small_run(&mut files).filter(|run| family != Family::Main && fits(run)) {

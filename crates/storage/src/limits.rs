@@ -57,6 +57,9 @@ pub const BODY_BLOCK_BYTES: usize = 16 * 1024;
 /// Size of the level of bodies that flushed files are merged into. A flush with both old deletions and new bodies spans
 /// all keys, and so rewrites that whole level.
 pub const BODY_FIRST_LEVEL_BYTES: u64 = 16 * 1024 * 1024;
+/// A block of archived events or bodies is stored compressed if each KiB shrinks to this size. Only the data around the
+/// ciphertext shrinks, which RocksDB's default of 896 seldom accepts.
+pub const COMPRESSED_KIB_LIMIT_BYTES: usize = 992;
 /// Size of a Bloom filter for each key. It lets about one search in a hundred through.
 pub const FILTER_KEY_BITS: f64 = 10.0;
 /// A file of archived events or bodies with this many neighbouring deletions is compacted.

@@ -97,7 +97,7 @@ impl Database {
             vec!["default".to_owned()]
         };
         let (current, stale) = sort_generations(folder, &*switch, &names)?;
-        let settings = FamilySettings::new(compression);
+        let settings = FamilySettings::new(compression).map_err(open_error("table database"))?;
         let families = names.iter().map(|name| {
             let family = Family::parse(name).map_or(Family::Main, |(family, ..)| family);
             ColumnFamilyDescriptor::new(name, settings.options(family))

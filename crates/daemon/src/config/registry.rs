@@ -212,7 +212,7 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("seal.remove", Flag, Value("false"))
         .about("Makes the next start store the key files in plain again."),
     ConfigKey::new("storage.compress_tables", Flag, Value("true")).about(
-        "Compresses rows on disk with lz4, and older archived events with zstd. Encrypted values barely shrink, \
+        "Compresses rows on disk with lz4. Encrypted values barely shrink, \
          but the data around them does.",
     ),
     ConfigKey::new("storage.row_memory_mib", Count(1, 4_096), Value("256")).unit("MiB").about(

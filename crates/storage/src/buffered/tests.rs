@@ -1,5 +1,6 @@
 //! Tests the rows in memory over RocksDB: what reaches the disk, the memory limit, concurrency and failures.
 
+mod compaction;
 mod model;
 mod node;
 mod waiting_flush;
@@ -191,77 +192,6 @@ fn archive_family_exists_only_with_archived_events_and_is_dropped_with_its_gener
     for table in [Table::Events, Table::ArchiveEvents, Table::ArchiveMinutes] {
         assert_eq!(node.tables.view(GROUP).unwrap().scan(&Range::all(table, []), 99).unwrap().len(), 9);
     }
-}
-
-#[test]
-fn deleted_archive_rows_free_their_space_without_further_writes() {
-    let node = TestNode::new(64 * MIB);
-    for row in [Some(Bytes::from(vec![1; 4_096])), None] {
-        let changes = (0..500).map(|n| (key(Table::ArchiveEvents, &[1, 1, n]), row.clone())).collect();
-        node.tables.commit(GROUP, Batch { changes }, applied(1)).unwrap();
-        node.tables.flush_changed().unwrap();
-        let bytes = || node.disk.database.db.live_files().unwrap().iter().map(|file| file.size).sum::<usize>();
-        let reached = (0..3_000).any(|_| {
-            std::thread::sleep(std::time::Duration::from_millis(10));
-            (bytes() > MIB) == row.is_some()
-        });
-        assert!(reached, "{} bytes are on disk", bytes());
-    }
-}
-
-fn body_files(node: &TestNode) -> Vec<rocksdb::LiveFile> {
-    let files = node.disk.database.db.live_files().unwrap().into_iter();
-    files.filter(|file| file.column_family_name == Family::Bodies.name(GROUP, 1)).collect()
-}
-
-fn flush_bodies(node: &TestNode, numbers: std::ops::Range<u64>, is_kept: bool) {
-    let mut rng = crate::test_rng::TestRng(numbers.start + 1);
-    let mut row = || Bytes::from_iter((0..4_096).map(|_| rng.below(256) as u8));
-    let changes = numbers.map(|n| (key(Table::Bodies, &[n]), is_kept.then(&mut row))).collect();
-    node.tables.commit(GROUP, Batch { changes }, applied(1)).unwrap();
-    node.tables.flush_changed().unwrap();
-    node.disk.database.compact_leftovers(u64::MAX).unwrap();
-}
-
-#[test]
-fn the_space_of_deleted_bodies_returns_without_further_writes() {
-    let node = TestNode::new(64 * MIB);
-    let bytes = || body_files(&node).iter().map(|file| file.size).sum::<usize>();
-    flush_bodies(&node, 0..400, true);
-    flush_bodies(&node, 0..300, false);
-    assert!((400_000..500_000).contains(&bytes()), "{}", bytes());
-    flush_bodies(&node, 300..400, false);
-    assert_eq!(bytes(), 0);
-}
-
-#[test]
-fn rows_that_a_snapshot_needs_are_not_compacted_again_and_again() {
-    let node = TestNode::new(64 * MIB);
-    let names = || Vec::from_iter(body_files(&node).into_iter().map(|file| file.name));
-    flush_bodies(&node, 0..400, true);
-    let snapshot = node.disk.database.db.snapshot();
-    flush_bodies(&node, 0..400, false);
-    let compacted = names();
-    for _ in 1..crate::limits::LEFTOVER_PAUSE_CALLS {
-        node.disk.database.compact_leftovers(u64::MAX).unwrap();
-    }
-    // Nor is there a compaction without room for it.
-    node.disk.database.compact_leftovers(1_000).unwrap();
-    assert!(!compacted.is_empty() && names() == compacted);
-    drop(snapshot);
-    node.disk.database.compact_leftovers(u64::MAX).unwrap();
-    assert!(names().is_empty());
-}
-
-#[test]
-fn a_backlog_that_grows_slowly_does_not_keep_a_file_for_each_flush() {
-    let node = TestNode::new(64 * MIB);
-    for flush in 0..80 {
-        flush_bodies(&node, flush..flush + 1, true);
-    }
-    assert!(body_files(&node).len() < crate::limits::SMALL_FILES_COUNT, "{}", body_files(&node).len());
-    let node = node.crash();
-    assert_eq!(node.tables.view(GROUP).unwrap().scan(&Range::all(Table::Bodies, []), 99).unwrap().len(), 80);
 }
 
 #[test]
