@@ -35,7 +35,7 @@ const (
 //
 // Manages and reads archives.
 //
-// An archive stores its own compressed copy of each event on every replica. Its size counts uncompressed bytes. Ids,
+// An archive keeps each event, compressed where that pays, on every replica. Its size counts uncompressed bytes. Ids,
 // times and sizes of events are stored unencrypted. An archive's tags work in policy conditions.
 //
 // Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial
@@ -158,7 +158,7 @@ func (c *archivesClient) ReadArchive(ctx context.Context, in *ReadArchiveRequest
 //
 // Manages and reads archives.
 //
-// An archive stores its own compressed copy of each event on every replica. Its size counts uncompressed bytes. Ids,
+// An archive keeps each event, compressed where that pays, on every replica. Its size counts uncompressed bytes. Ids,
 // times and sizes of events are stored unencrypted. An archive's tags work in policy conditions.
 //
 // Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial

@@ -8,6 +8,7 @@ use bascule_statemachine::level::Feature;
 use bascule_statemachine::table_ids::Table;
 use rocksdb::{BlockBasedOptions, Cache, DBCompressionType, Options};
 
+use crate::last_files::{DELAY_OPTION, NEVER};
 use crate::limits::{
     ARCHIVE_BLOCK_BYTES, BODY_BLOCK_BYTES, BODY_FIRST_LEVEL_BYTES, COMPRESSED_KIB_LIMIT_BYTES, DELETIONS_RUN_ROWS,
     FILTER_KEY_BITS, TABLE_CACHE_BYTES, TABLE_MEMTABLE_BYTES, TABLE_SLOWDOWN_FILES, TABLE_STOP_FILES,
@@ -16,7 +17,7 @@ use crate::limits::{
 /// Whether SST files are compressed.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Compression {
-    /// With lz4. All levels use the same codec, because a file can only move between such levels without a rewrite.
+    /// With lz4. All levels use the same codec, so that a file can move to another level without being rewritten.
     #[default]
     On,
     /// No compression.
@@ -92,11 +93,8 @@ pub(crate) struct FamilySettings {
 
 impl FamilySettings {
     pub(crate) fn new(compression: Compression) -> Result<Self, rocksdb::Error> {
-        // Without the delay, RocksDB writes each file again after a read, only to clear its sequence numbers.
         let for_payloads = Options::default().get_options_from_string(format!(
-            "bottommost_file_compaction_delay={};compression_opts={{max_compressed_bytes_per_kb={}}}",
-            u32::MAX,
-            COMPRESSED_KIB_LIMIT_BYTES
+            "{DELAY_OPTION}={NEVER};compression_opts={{max_compressed_bytes_per_kb={COMPRESSED_KIB_LIMIT_BYTES}}}"
         ))?;
         Ok(Self { compression, cache: Cache::new_lru_cache(TABLE_CACHE_BYTES), for_payloads })
     }

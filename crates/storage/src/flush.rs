@@ -76,7 +76,7 @@ impl Database {
                 }
             }
         }
-        Ok(())
+        self.switch_last_file_compactions()
     }
 
     /// Compacts the files of a family from the first key to the last, into the last level.

@@ -13,9 +13,6 @@ use crate::limits::{
 };
 use crate::tables::Database;
 
-/// RocksDB has seven levels by default.
-const LAST_LEVEL: i32 = 6;
-
 fn bytes_of(files: &[LiveFile]) -> usize {
     files.iter().map(|file| file.size).sum()
 }
@@ -31,13 +28,6 @@ fn is_mostly_deleted(files: &[LiveFile]) -> bool {
         && deletions > 0
         && 2 * deletions >= rows
         && kept_bytes <= LEFTOVER_KEPT_LIMIT_BYTES as u128
-}
-
-/// Returns all files together if they are mostly deleted, and then each such file of the last level. Deleted rows reach that level
-/// while a backup or a snapshot needs them, and RocksDB does not return to them.
-fn mostly_deleted(files: &[LiveFile]) -> impl Iterator<Item = &[LiveFile]> {
-    let of_last_level = files.iter().filter(|file| file.level == LAST_LEVEL).map(std::slice::from_ref);
-    std::iter::once(files).chain(of_last_level).filter(|files| is_mostly_deleted(files))
 }
 
 /// Returns the first run of small files. Files whose keys only grow never overlap, so RocksDB would keep one for each
@@ -58,25 +48,18 @@ impl Database {
     /// # Errors
     /// Fails on a disk error.
     pub fn compact_leftovers(&self, spare_bytes: u64) -> Result<(), TableError> {
-        let mut families: BTreeMap<String, Vec<LiveFile>> = BTreeMap::new();
-        for file in self.db.live_files().unwrap_or_default() {
-            families.entry(file.column_family_name.clone()).or_default().push(file);
-        }
         let mut pauses = self.leftover_pauses.lock();
         pauses.retain(|_, calls| {
             *calls -= 1;
             *calls > 0
         });
         let fits = |files: &[LiveFile]| bytes_of(files) as u64 <= spare_bytes.min(LEFTOVER_LIMIT_BYTES);
-        for (name, mut files) in families {
+        for (name, mut files) in self.files_by_family() {
             let Some(((family, ..), handle)) = Family::parse(&name).zip(self.db.cf_handle(&name)) else { continue };
-            let deleted = mostly_deleted(&files).find(|part| fits(part)).filter(|_| !pauses.contains_key(&name));
-            if let Some(part) = deleted {
-                let first = part.iter().filter_map(|file| file.start_key.as_deref()).min();
-                self.compact(&handle, first, part.iter().filter_map(|file| file.end_key.as_deref()).max())?;
-                let others = (bytes_of(&files) - bytes_of(part)) as u64;
-                let after = self.db.get_column_family_metadata_cf(&handle).size.saturating_sub(others);
-                if after > (bytes_of(part) as u64 / 4 * 3).max(LEFTOVER_PAUSE_BYTES) {
+            if is_mostly_deleted(&files) && fits(&files) && !pauses.contains_key(&name) {
+                self.compact(&handle, None, None)?;
+                let after = self.db.get_column_family_metadata_cf(&handle).size;
+                if after > (bytes_of(&files) as u64 / 4 * 3).max(LEFTOVER_PAUSE_BYTES) {
                     pauses.insert(name, LEFTOVER_PAUSE_CALLS);
                 }
             } else if let Some(run) = small_run(&mut files).filter(|run| family != Family::Main && fits(run)) {
@@ -85,7 +68,15 @@ impl Database {
                 self.compact(&handle, first, last)?;
             }
         }
-        Ok(())
+        self.switch_last_file_compactions()
+    }
+
+    pub(crate) fn files_by_family(&self) -> BTreeMap<String, Vec<LiveFile>> {
+        let mut families: BTreeMap<String, Vec<LiveFile>> = BTreeMap::new();
+        for file in self.db.live_files().unwrap_or_default() {
+            families.entry(file.column_family_name.clone()).or_default().push(file);
+        }
+        families
     }
 }
 

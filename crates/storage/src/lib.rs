@@ -31,6 +31,7 @@ pub mod files;
 mod flush;
 pub mod flush_gate;
 pub mod keys;
+mod last_files;
 mod leftovers;
 pub mod limits;
 pub mod marker;

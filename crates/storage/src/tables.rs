@@ -21,7 +21,7 @@ use crate::limits::{TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
 use crate::raftlog::{Disk, generation_key};
 use crate::reader::{FIRST_ROW, GroupReader, Rocks};
 use crate::stamp::{self, OwnerStamp};
-use crate::{keys, record, row};
+use crate::{keys, last_files, record, row};
 
 pub use crate::families::{Compression, Family};
 
@@ -34,6 +34,7 @@ pub struct Database {
     pub(crate) damage: DamageTracker,
     pub(crate) flushes: Flushes,
     pub(crate) leftover_pauses: Pauses,
+    pub(crate) last_file_compactions: last_files::Enabled,
     settings: FamilySettings,
     /// The first write that failed.
     failure: OnceLock<String>,
@@ -106,10 +107,19 @@ impl Database {
             OpenMode::Write => Rocks::open_cf_descriptors(&options, folder, families),
             OpenMode::Read => Rocks::open_cf_descriptors_read_only(&options, folder, families, false),
         };
-        let (db, generations) = (db.map_err(open_error("table database"))?, RwLock::new(current));
-        let (damage, failure) = (DamageTracker::default(), OnceLock::new());
-        let (flushes, leftover_pauses) = (Flushes::default(), Pauses::default());
-        Ok(Self { db, cipher, switch, generations, damage, flushes, leftover_pauses, settings, failure, stale })
+        Ok(Self {
+            db: db.map_err(open_error("table database"))?,
+            cipher,
+            switch,
+            generations: RwLock::new(current),
+            damage: DamageTracker::default(),
+            flushes: Flushes::default(),
+            leftover_pauses: Pauses::default(),
+            last_file_compactions: last_files::Enabled::default(),
+            settings,
+            failure: OnceLock::new(),
+            stale,
+        })
     }
 
     pub(crate) fn drop_stale(&mut self) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::*;
+use crate::tables::Database;
 
 #[test]
 fn deleted_archive_rows_free_their_space_without_further_writes() {
@@ -97,26 +98,45 @@ fn a_growing_backlog_or_archive_is_written_once() {
         }
         assert!(files().any(|file| file.level > 0), "no file has moved to another level");
         // With RocksDB's default, the same steps do replace files.
-        db.set_options_cf(&db.cf_handle(&name).unwrap(), &[("bottommost_file_compaction_delay", "0")]).unwrap();
+        db.set_options_cf(&db.cf_handle(&name).unwrap(), &[(crate::last_files::DELAY_OPTION, "0")]).unwrap();
         assert!(!add_and_read(11).is_superset(&written));
     }
 }
 
 #[test]
-fn bodies_deleted_during_a_backup_are_freed_after_it_beside_a_larger_backlog() {
-    let node = TestNode::new(64 * MIB);
-    let database = &node.disk.database;
-    let bytes = || body_files(&node).iter().map(|file| file.size).sum::<usize>();
-    flush_bodies(&node, 1_000..2_000, true);
-    let backlog = bytes();
-    flush_bodies(&node, 0..400, true);
-    let snapshot = database.db.snapshot();
-    flush_bodies(&node, 0..400, false);
-    let family = database.db.cf_handle(&Family::Bodies.name(GROUP, 1)).unwrap();
-    let last = crate::keys::physical(&key(Table::Bodies, &[399]), &*database.cipher);
-    database.compact(&family, None, Some(&last)).unwrap();
-    assert!(bytes() > backlog + MIB);
-    drop(snapshot);
-    database.compact_leftovers(u64::MAX).unwrap();
-    assert_eq!(bytes(), backlog);
+fn a_few_bodies_deleted_during_a_backup_are_freed_after_it_even_without_spare_space() {
+    let periodic: fn(&Database) -> _ = |database| database.compact_leftovers(u64::MAX);
+    let without_space: fn(&Database) -> _ = |database| database.reclaim(0);
+    for (maintain, runs_during_backup) in [(periodic, true), (periodic, false), (without_space, false)] {
+        let node = TestNode::new(64 * MIB);
+        let database = &node.disk.database;
+        let settled_bytes = || {
+            maintain(database).unwrap();
+            database.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
+            body_files(&node).iter().map(|file| file.size).sum::<usize>()
+        };
+        flush_bodies(&node, 0..1_000, true);
+        let (full, snapshot) = (settled_bytes(), database.db.snapshot());
+        flush_bodies(&node, 0..100, false);
+        database.compact(&database.db.cf_handle(&Family::Bodies.name(GROUP, 1)).unwrap(), None, None).unwrap();
+        if runs_during_backup {
+            assert!(settled_bytes() >= full);
+        }
+        drop(snapshot);
+        assert!(settled_bytes() < full - 400_000);
+
+        // Afterwards, new files are left alone again, also once they have moved to the last level.
+        settled_bytes();
+        let names = || BTreeSet::from_iter(body_files(&node).into_iter().map(|file| file.name));
+        let mut written = names();
+        for first in (1_000..1_100).step_by(10) {
+            let before = written.len();
+            flush_bodies(&node, first..first + 10, true);
+            drop(database.db.snapshot());
+            database.db.wait_for_compact(&rocksdb::WaitForCompactOptions::default()).unwrap();
+            written.extend(names());
+            assert_eq!(written.len(), before + 1);
+        }
+        assert!(body_files(&node).iter().filter(|file| file.level > 0).count() > 1, "no new file has moved");
+    }
 }
