@@ -40,6 +40,11 @@ fn flip(path: &Path, offset: u64) -> Outcome {
     Ok(file.write_all_at(&[byte[0] ^ 4], offset)?)
 }
 
+/// Flips a bit in the list of table files, which makes all tables unusable.
+pub fn flip_manifest(data: &Path) -> Outcome {
+    flip(files(&data.join("tables"), "MANIFEST")?.first().context("there is no manifest")?, 20)
+}
+
 /// Flips a bit in the value of the first entry of the control group that the newest segments hold. No test writes
 /// enough to that group for a purge.
 pub fn flip_needed_entry(data: &Path) -> Outcome {

@@ -10,6 +10,6 @@ mod mixed_rows;
 mod newer_folders;
 mod recorded_folders;
 mod replay;
-mod rolling;
+pub mod rolling;
 mod rust_client;
 mod upgrade_check;

@@ -12,7 +12,7 @@ use bascule_tests::orders;
 use bascule_tests::wait::{LONG_PAUSE, until, until_every};
 use bascule_tests::{Outcome, command, is_long};
 
-use super::{SCRUB_OFTEN, await_storage, files, flip, flip_needed_entry, has_logged, three_nodes};
+use super::{SCRUB_OFTEN, await_storage, files, flip, flip_manifest, flip_needed_entry, has_logged, three_nodes};
 
 /// The first node, because the first entries of every log name it as the only voter.
 const VICTIM: u64 = 1;
@@ -180,7 +180,7 @@ async fn repair_from_snapshots_survives_a_kill_and_frees_its_space() -> Outcome 
     let victim = nodes.node_mut(VICTIM)?;
     let data = victim.data();
     victim.kill9()?;
-    Harm::Byte("tables", "MANIFEST", 20).apply(&data)?;
+    flip_manifest(&data)?;
     let _starting = victim.launch(&[])?;
     until("the data is set aside", FORM_LIMIT, async || {
         Ok(has_logged(victim, "set the damaged data aside")?.then_some(()))

@@ -1,17 +1,23 @@
 //! Shows that destroying a key makes its data unreadable in data folders, older copies and backups.
 
 use anyhow::{Context as _, ensure};
+use bascule_api::v1::PutEventsRequestEntry;
 use bascule_keyring::provider::local::LocalProvider;
+use bascule_statemachine::table_ids::Table;
 use bascule_tests::Outcome;
 use bascule_tests::backup::TestBackup;
+use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
+use bascule_tests::orders::order;
+use bascule_tests::released::{Release, ReleasedBinaries};
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use serde_json::json;
 
 use super::reader::{DiskCopy, key_files};
-use super::setup::{cli, event, receives, refused, rotated, route, wait_for};
+use super::setup::{cli, destroy, event, receives, refused, rotated, route, wait_for};
+use crate::releases::rolling::replace;
 
 const ALL: &[&str] = &["archived", "other-key", "root-key", "sent", "version-1", "version-2"];
 const SURVIVORS: &[&str] = &["other-key", "root-key"];
@@ -82,5 +88,44 @@ async fn nobody_can_read_the_data_of_a_destroyed_key() -> Outcome {
     // The ciphertext is still there, so only the missing key stops the reader.
     check("with key files that were copied before", &copies, &files_before, ALL)?;
     println!("readable in 3 data folders, an older copy and a backup: before {ALL:?}, after {SURVIVORS:?}");
+    nodes.end()
+}
+
+/// Puts an event on each of two buses. It is large enough to be compressed.
+async fn put_orders(client: &Client, build: &str) -> Outcome {
+    for bus in ["default", "secret"] {
+        let entry = PutEventsRequestEntry { detail: order(1, 4_000), ..event(bus, &format!("{build}-{bus}")) };
+        client.put_after(route(client, bus, &["shared"]).await?, entry).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_destroyed_key_makes_rows_from_before_and_after_an_upgrade_unreadable() -> Outcome {
+    let name = "encryption_keys::destruction::a_destroyed_key_makes_rows_from_before_and_after_an_upgrade_unreadable";
+    let Some(released) = ReleasedBinaries::of(Release::V0_3, name)? else { return Ok(()) };
+    let mut nodes = Nodes::form(&Plan { binary: Some(released.basculed.clone()), groups: 2, ..Plan::zones(1) }).await?;
+    let (node, client) = (nodes.node(1)?, nodes.client(1).await?);
+    cli(node, "encryption-key create doomed; bus create secret --kms-key-identifier doomed; queue create shared")?;
+    cli(node, "archive create secret --bus secret")?;
+    put_orders(&client, "old").await?;
+    replace(&mut nodes, 1, &Program::Daemon.find()?).await?;
+    let (node, client) = (nodes.node(1)?, nodes.client(1).await?);
+    cli(node, "cluster upgrade finish")?;
+    put_orders(&client, "new").await?;
+
+    let (files_before, mut copies) = (key_files(&[node])?, vec![("older copy", DiskCopy::of(node)?)]);
+    ensure!(copies[0].1.has_rows(Table::Messages) && copies[0].1.has_rows(Table::Bodies), "the rows are not mixed");
+    destroy(node, "doomed").await?;
+    copies.push(("data folder", DiskCopy::of(node)?));
+    let survivors = ["new-default", "old-default"];
+    check("after", &copies, &key_files(&[node])?, &survivors)?;
+    check(
+        "with earlier key files",
+        &copies,
+        &files_before,
+        &["new-default", "new-secret", "old-default", "old-secret"],
+    )?;
+    receives(&client, "shared", &survivors).await?;
     nodes.end()
 }

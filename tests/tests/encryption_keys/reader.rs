@@ -148,6 +148,10 @@ impl DiskCopy {
         Ok(())
     }
 
+    pub fn has_rows(&self, table: Table) -> bool {
+        self.rows.iter().any(|(_, key, _)| key.table == table)
+    }
+
     fn control_rows<M: prost::Message + Default>(&self, table: Table) -> Outcome<Vec<M>> {
         let rows = self.rows.iter().filter(|(group, key, _)| *group == GroupId::CONTROL && key.table == table);
         rows.map(|(_, _, row)| Ok(codec::decode(row)?)).collect()

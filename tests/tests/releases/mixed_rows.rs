@@ -1,6 +1,8 @@
 //! Tests a backlog that has rows from before, during and after a rolling upgrade: with their own payloads, and with
 //! shared, compressed bodies.
 
+use std::collections::BTreeSet;
+
 use anyhow::ensure;
 use bascule_api::client::subscription::Following;
 use bascule_tests::Outcome;
@@ -8,13 +10,14 @@ use bascule_tests::archives::everything;
 use bascule_tests::backup::TestBackup;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
-use bascule_tests::nodes::{Nodes, Plan};
+use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
 use bascule_tests::released::{Release, ReleasedBinaries};
 use bascule_tests::table_size::{ORDERS, put_orders};
 use bascule_tests::wait::WAIT_TIMEOUT;
 use tokio::time::timeout;
 
 use super::rolling::replace;
+use crate::damage::{await_storage, flip_manifest};
 use crate::providers::setup::cli;
 
 /// The last one's target is paused, so that its events wait as deliveries.
@@ -29,8 +32,20 @@ async fn ensure_complete(nodes: &Nodes, client: &Client) -> Outcome {
     for queue in QUEUES {
         let messages = client.drain_at_least(queue, EVENTS).await?;
         ensure!(messages.iter().all(|message| message.body.contains("orderId")), "{queue}");
+        let events = BTreeSet::from_iter(messages.iter().map(|message| &message.body));
+        ensure!(events.len() == EVENTS, "`{queue}` has {} different events", events.len());
     }
     Ok(())
+}
+
+/// Makes node 1 fetch all its rows again.
+async fn damage_and_repair(nodes: &mut Nodes) -> Outcome {
+    let victim = nodes.node_mut(1)?;
+    victim.kill9()?;
+    flip_manifest(&victim.data())?;
+    victim.start_again()?;
+    await_storage(nodes, (2, 1), |it| it.repair_count == 1 && !it.repairing).await?;
+    nodes.whole(FORM_LIMIT).await
 }
 
 /// Takes ten new events through a subscription with more credits than an old build allows in one receive.
@@ -46,8 +61,8 @@ async fn subscribe(client: &Client) -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_backlog_from_both_builds_is_delivered_and_restored_whole() -> Outcome {
-    let name = "releases::mixed_rows::a_backlog_from_both_builds_is_delivered_and_restored_whole";
+async fn a_backlog_from_both_builds_is_repaired_delivered_and_restored_whole() -> Outcome {
+    let name = "releases::mixed_rows::a_backlog_from_both_builds_is_repaired_delivered_and_restored_whole";
     let Some(released) = ReleasedBinaries::of(Release::V0_3, name)? else { return Ok(()) };
     let mut nodes = Nodes::form(&Plan { binary: Some(released.basculed.clone()), ..Plan::zones(3) }).await?;
     let client = nodes.client(1).await?;
@@ -67,9 +82,11 @@ async fn a_backlog_from_both_builds_is_delivered_and_restored_whole() -> Outcome
     ensure!(format!("{refused:?}").contains("FEATURE_NOT_READY"), "{refused:?}");
     cli(nodes.node(1)?, "bus update default --store-uncompressed false")?;
     cli(nodes.node(1)?, "cluster upgrade finish")?;
-    let (client, folder) = (nodes.client(1).await?, tempfile::tempdir()?);
-    put_orders(&client, 10).await?;
+    put_orders(&nodes.client(1).await?, 10).await?;
 
+    // The repaired node leads groups again, so the backup and the receives need its rows.
+    damage_and_repair(&mut nodes).await?;
+    let (client, folder) = (nodes.client(1).await?, tempfile::tempdir()?);
     let backup = TestBackup::create(nodes.node(1)?, &folder.path().join("backup"))?;
     ensure_complete(&nodes, &client).await?;
     nodes.stop_all()?;

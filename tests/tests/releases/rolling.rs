@@ -23,7 +23,7 @@ const REFUSED: i32 = 3;
 const END_LIMIT: Duration = Duration::from_secs(30);
 
 /// Gracefully restarts a node with `program` and waits until the cluster is healthy.
-pub(super) async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome {
+pub async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome {
     let node = nodes.node_mut(number)?;
     ensure!(node.terminate()?.success(), "node {number} did not end well:\n{}", node.log_tail());
     node.run_program(program);
