@@ -7,12 +7,13 @@
 use std::env;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::orders::order;
 use tokio::task::JoinSet;
 
 mod rounds;
@@ -43,9 +44,10 @@ fn pattern(number: u32) -> String {
 }
 
 fn detail(number: u32) -> String {
+    static ORDER: LazyLock<String> = LazyLock::new(|| order(1, 800));
+    let cart = &*ORDER;
     format!(
-        r#"{{"order":{{"id":"p-{number}","lines":[{{"sku":"A-113","count":2}}],"total":41.5}},"customer":"c-{number}","note":"{}"}}"#,
-        "x".repeat(800)
+        r#"{{"order":{{"id":"p-{number}","lines":[{{"sku":"A-113","count":2}}],"total":41.5}},"customer":"c-{number}","cart":{cart}}}"#
     )
 }
 

@@ -87,6 +87,17 @@ fn written() -> Option<f64> {
     Some(counters.split_ascii_whitespace().nth(6)?.parse::<f64>().ok()? * SECTOR_BYTES)
 }
 
+/// Returns the disk space that a folder takes. Files that a running server deletes meanwhile count as empty.
+pub fn stored_bytes(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let size = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => stored_bytes(&entry.path()),
+        Ok(metadata) => metadata.blocks() * SECTOR_BYTES as u64,
+        Err(_) => 0,
+    };
+    entries.map(size).sum()
+}
+
 /// Returns the CPU time that this process's threads with this name have used, in seconds.
 ///
 /// # Errors

@@ -1,5 +1,6 @@
 //! Takes one measurement of one side: puts events, waits until all have arrived, and reads what that cost.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::ensure;
 use bascule_bench_cluster::events;
 use bascule_bench_cluster::load::{self, Calls};
-use bascule_bench_cluster::machine::{Spent, Watch};
+use bascule_bench_cluster::machine::{Spent, Watch, stored_bytes};
 use bascule_bench_cluster::run::say;
 use bascule_tests::Outcome;
 use tokio::runtime::Handle;
@@ -144,6 +145,8 @@ pub struct Cost {
     pub consumers: f64,
     /// Connections that were opened to the webhook.
     pub connections: u64,
+    /// By how much the folders of the side's servers grew, logs included. It is negative if they shrank.
+    pub stored_bytes: f64,
     /// The time in which all this was used.
     pub took: Duration,
 }
@@ -158,6 +161,8 @@ pub struct Meter {
     pub runtime: Handle,
     /// Bascule, and NATS if it is there.
     pub sides: Vec<Side>,
+    /// The folder in which each side has a folder of its name.
+    pub home: PathBuf,
 }
 
 impl Meter {
@@ -277,6 +282,8 @@ impl Meter {
         let other = self.sides.iter().find(|other| other.name() != side.name());
         let (servers, beside) = (side.pids()?, other.map(Side::pids).transpose()?.unwrap_or_default());
         let (consumers, connections) = (consumers::processor_time()?, self.receiver.connections());
+        let folder = self.home.join(side.name());
+        let stored_before = stored_bytes(&folder) as f64;
         let (watch, began) = (Watch::start(&servers, &beside)?, Instant::now());
         let result = work.await.map_err(|error| error.context(format!("cannot measure {label}")))?;
         tokio::time::sleep(TAIL).await;
@@ -284,6 +291,7 @@ impl Meter {
             consumers: consumers::processor_time()? - consumers,
             connections: self.receiver.connections() - connections,
             took: began.elapsed(),
+            stored_bytes: stored_bytes(&folder) as f64 - stored_before,
             // Last, because it waits for the disk.
             spent: watch.stop()?,
         };

@@ -16,7 +16,7 @@ use crate::rows::Series;
 type Figure = fn(&Sample) -> f64;
 
 /// The columns of the table of measurements.
-const COLUMNS: [(&str, Figure); 13] = [
+const COLUMNS: [(&str, Figure); 14] = [
     ("puts/s", |sample| sample.put_rate),
     ("arrivals/s", |sample| sample.arrival_rate),
     ("p50, µs", |sample| sample.p50_us),
@@ -25,7 +25,8 @@ const COLUMNS: [(&str, Figure); 13] = [
     ("busiest node", |sample| per_event(sample, sample.cost.spent.busiest * 1e6)),
     ("consumers", |sample| per_event(sample, sample.cost.consumers * 1e6)),
     ("producers and receiver", |sample| per_event(sample, (sample.cost.spent.clients - sample.cost.consumers) * 1e6)),
-    ("disk bytes/event", |sample| per_event(sample, sample.cost.spent.written_bytes)),
+    ("written bytes/event", written_bytes),
+    ("stored bytes/event", stored_bytes),
     ("new connections", |sample| sample.cost.connections as f64),
     ("duplicates", |sample| sample.duplicates as f64),
     ("idle side, % of a core", |sample| share(sample, sample.cost.spent.beside)),
@@ -42,6 +43,14 @@ fn share(sample: &Sample, seconds: f64) -> f64 {
 
 fn processor_time(sample: &Sample) -> f64 {
     per_event(sample, (sample.cost.spent.servers + sample.cost.consumers) * 1e6)
+}
+
+fn written_bytes(sample: &Sample) -> f64 {
+    per_event(sample, sample.cost.spent.written_bytes)
+}
+
+fn stored_bytes(sample: &Sample) -> f64 {
+    per_event(sample, sample.cost.stored_bytes)
 }
 
 /// A limit on the median of a ratio.
@@ -101,11 +110,12 @@ fn comparisons(out: &mut String, results: &[Series]) -> fmt::Result {
     writeln!(out, "| comparison | first | second | ratio | goal |\n|---|---|---|---|---|")?;
     for to in ["webhook", "queue", "fan-out", "broker"] {
         let goal = |goal| (to == "webhook").then_some(goal);
-        let against_peer: [(&str, &str, Figure, Option<Goal>); 6] = [
+        let against_peer: [(&str, &str, Figure, Option<Goal>); 7] = [
             ("live", "arrivals/s", |sample| sample.arrival_rate, goal(Goal::AtLeast(1.0))),
             ("live", "processor µs/event", processor_time, None),
             ("latency", "p50 in µs", |sample| sample.p50_us, None),
             ("latency", "p99 in µs", |sample| sample.p99_us, goal(Goal::AtMost(1.0))),
+            ("fill", "stored bytes/event", stored_bytes, None),
             ("drain", "arrivals/s", |sample| sample.arrival_rate, None),
             ("drain", "processor µs/event", processor_time, None),
         ];
@@ -114,6 +124,12 @@ fn comparisons(out: &mut String, results: &[Series]) -> fmt::Result {
             let sides = ["bascule", "nats"].map(|side| each(&name, side, figure));
             compare(out, &format!("{name}, {what}: bascule, nats"), sides, goal)?;
         }
+        let written = ["bascule", "nats"].map(|side| {
+            let [fill, drain] = ["fill", "drain"].map(|step| each(&format!("{to}-{step}"), side, written_bytes));
+            fill.iter().zip(drain).map(|(fill, drain)| fill + drain).collect()
+        });
+        let what = format!("{to} backlog, written bytes/event in fill and drain: bascule, nats");
+        compare(out, &what, written, Some(Goal::AtMost(1.0)))?;
         for (side, goal) in [("bascule", Some(Goal::AtLeast(2.0))), ("nats", None)] {
             let drain = each(&format!("{to}-drain"), side, |sample| sample.arrival_rate);
             let fill = each(&format!("{to}-fill"), side, |sample| sample.put_rate);

@@ -65,7 +65,7 @@ impl<'a> Bench<'a> {
         let (certificates, arrivals) = (home.join("receivers"), Arrivals::default());
         certify(&certificates)?;
         let receiver = Receiver::start(&certificates, Behaviour::Record(arrivals.clone()))?;
-        let ours = Arc::new(Ours::form(&home.join("ours"), arguments.nodes, &certificates).await?);
+        let ours = Arc::new(Ours::form(&home.join("bascule"), arguments.nodes, &certificates).await?);
         ours.add_webhook(Destination::Webhook.name(), &receiver.url()).await?;
         if arguments.wants("dead-target") {
             for nth in 0..TARGETS - 1 {
@@ -82,7 +82,7 @@ impl<'a> Bench<'a> {
             sides.push(Side::Peer(Arc::new(peer)));
         }
         say(&format!("Bascule runs as the processes {:?}", ours.cluster.pids()?))?;
-        let meter = Meter { arrivals, receiver, runtime: runtime.clone(), sides };
+        let meter = Meter { arrivals, receiver, runtime: runtime.clone(), sides, home: home.to_owned() };
         Ok(Self { results: Vec::new(), arguments, ours, meter, broker, certificates })
     }
 
