@@ -53,7 +53,8 @@ pub const HEADERS_LIMIT_BYTES: u32 = 16 * 1_024;
 /// Maximum number of calls that a peer may reset before they are accepted. Exceeding it closes the connection
 /// (CVE-2023-44487). The limit is high because peers cancel all calls of a group at once.
 pub const CONNECTION_LIMIT_RESETS_PENDING: usize = 512;
-/// Maximum calls that this side resets for protocol errors; one more closes the connection (CVE-2025-8671).
+/// Maximum calls of a joining or removed node that are reset for protocol errors; one more closes the connection
+/// (CVE-2025-8671).
 pub const CONNECTION_LIMIT_RESETS_LOCAL: usize = 1_024;
 /// Interval between pings on an idle connection.
 pub const KEEPALIVE_INTERVAL_MS: u64 = 1_000;

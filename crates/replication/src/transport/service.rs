@@ -188,7 +188,9 @@ impl PeerAcceptor {
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .max_frame_size(FRAME_LIMIT_BYTES)
-            .max_send_buf_size(SEND_BUFFER_BYTES);
+            .max_send_buf_size(SEND_BUFFER_BYTES)
+            // The rest of a request that was refused early can count as a protocol error, as on the caller's side.
+            .max_local_error_reset_streams(None);
         let cut = async {
             loop {
                 tokio::time::sleep(Duration::from_millis(RECHECK_INTERVAL_MS)).await;

@@ -55,6 +55,9 @@ impl PeerChannel {
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .max_send_buf_size(SEND_BUFFER_BYTES)
             .max_header_list_size(HEADERS_LIMIT_BYTES)
+            // The library takes a late answer to a cancelled call for a protocol error, and closes a connection after
+            // 1,024 of them in its lifetime. Any client could cause that, and so break the calls of all accounts.
+            .max_local_error_reset_streams(None)
             // Pings are the only way to detect a peer that vanished without closing the connection.
             .keep_alive_interval(Duration::from_millis(KEEPALIVE_INTERVAL_MS))
             .keep_alive_timeout(Duration::from_millis(KEEPALIVE_LIMIT_MS))

@@ -119,6 +119,28 @@ async fn dropped_call_is_cancelled_on_the_peer() {
 }
 
 #[tokio::test]
+async fn late_answers_to_cancelled_calls_do_not_break_other_calls() {
+    const CALLS: usize = 400;
+    let world = World::new();
+    let one = world.listens(1, RecordingPeer::default()).await;
+    let two = world.calls(world.tls(2));
+    let mut other = Box::pin(two.append(ONE, Box::pin(stream::pending())).await.unwrap());
+    for _ in 0..5 {
+        let calls = future::join_all((0..CALLS).map(|_| two.vote(ONE, vote(WAITS))));
+        tokio::select! {
+            ended = calls => panic!("{:?}", ended[0]),
+            () = until("all calls wait", || one.memory.hanging.load(Ordering::SeqCst) == CALLS) => {}
+        }
+        // The calls were just dropped, but the peer answers before it learns of that.
+        one.memory.votes_go.notify_waiters();
+        until("the calls are gone", || one.memory.hanging.load(Ordering::SeqCst) == 0).await;
+        assert!(two.vote(ONE, vote(3)).await.is_ok());
+    }
+    assert_eq!(futures_util::FutureExt::now_or_never(other.next()), None);
+    one.stops().await;
+}
+
+#[tokio::test]
 async fn unsent_calls_are_distinguished_from_unknown_outcomes() {
     let world = World::new();
     let two = world.calls(world.tls(2));

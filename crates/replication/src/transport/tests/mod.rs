@@ -82,6 +82,7 @@ impl Spawn for Tasks {
 const REFUSED: u64 = 1_001;
 const BROKEN: u64 = 1_002;
 const HANGS: u64 = 1_003;
+const WAITS: u64 = 1_004;
 
 /// A handler that records each call and its caller.
 #[derive(Default)]
@@ -98,6 +99,8 @@ struct RecordingPeer {
     /// Number of snapshots started.
     snapshots_begun: AtomicUsize,
     snapshots_go: watch::Sender<bool>,
+    /// Ends the wait of the votes with the term `WAITS`.
+    votes_go: tokio::sync::Notify,
 }
 
 impl RecordingPeer {
@@ -177,6 +180,11 @@ impl Peers for Inner {
                 HANGS => {
                     let _counted = Counted::new(&self.0, |memory| &memory.hanging);
                     future::pending().await
+                }
+                WAITS => {
+                    let _counted = Counted::new(&self.0, |memory| &memory.hanging);
+                    self.0.votes_go.notified().await;
+                    Ok(VoteAnswer::default())
                 }
                 _ => Ok(VoteAnswer { vote: request.vote, granted: true, ..VoteAnswer::default() }),
             }
