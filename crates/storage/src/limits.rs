@@ -15,6 +15,8 @@ pub const MARKER_SLOT_BYTES: usize = 64 * 1024;
 pub const CHUNK_BYTES: usize = 1024 * 1024;
 /// A flush or compaction sends this much of a table file to the disk at a time.
 pub const TABLE_WRITE_BYTES: usize = 1024 * 1024;
+/// The room that a write to the tables reserves for each row's key, checksum and encryption.
+pub const BATCH_ROW_OVERHEAD_BYTES: usize = 160;
 /// Size at which the log continues in a new segment. A larger record gets a segment of its own.
 pub const SEGMENT_BYTES: usize = 16 * 1024 * 1024;
 /// Maximum size of one write to the segment log, which keeps offsets within 32 bits.

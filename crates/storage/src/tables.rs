@@ -17,7 +17,7 @@ use crate::error::Error;
 use crate::families::FamilySettings;
 use crate::flush::Flushes;
 use crate::leftovers::Pauses;
-use crate::limits::{TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
+use crate::limits::{BATCH_ROW_OVERHEAD_BYTES, TABLE_MEMTABLES_BYTES, TABLE_WRITE_BYTES};
 use crate::raftlog::{Disk, generation_key};
 use crate::reader::{FIRST_ROW, GroupReader, Rocks};
 use crate::stamp::{self, OwnerStamp};
@@ -387,7 +387,9 @@ impl Tables for Database {
         }
         let needed = batch.changes.iter().map(|(key, _)| Family::of(key.table));
         let families = self.writable(group, self.generation(group)?, needed)?;
-        let mut changes = WriteBatch::default();
+        // A batch has many megabytes, which would be copied each time that it grows.
+        let sizes = batch.changes.iter().map(|(_, row)| BATCH_ROW_OVERHEAD_BYTES + row.as_ref().map_or(0, Bytes::len));
+        let mut changes = WriteBatch::with_capacity_bytes(sizes.sum());
         for (key, change) in &batch.changes {
             let at = keys::physical(key, &*self.cipher);
             let family = &families[Family::of(key.table) as usize];

@@ -153,7 +153,8 @@ impl GroupBuffer {
             layers.writing = Arc::new(std::mem::take(&mut layers.recent));
             (Arc::clone(&layers.writing), Arc::clone(&layers.stored), applied)
         };
-        let changes: Vec<_> = writing.iter().map(|(key, row)| (key.clone(), row.cloned())).collect();
+        let mut changes = Vec::with_capacity(writing.iter().count());
+        changes.extend(writing.iter().map(|(key, row)| (key.clone(), row.cloned())));
         let tables: BTreeSet<Table> = changes.iter().map(|(key, _)| key.table).collect();
         store.written_rows.fetch_add(changes.len() as u64, Ordering::Relaxed);
         let written = store.tables.commit(self.group, Batch { changes }, applied);
