@@ -1,9 +1,12 @@
 //! Deletes expired queue messages, dead letters and tokens in the groups that this node leads.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 
+use bascule_model::ambient::TaskKind;
+use bascule_model::shares::in_turns;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::codec::shard::{Command, Expire, Kind};
@@ -23,7 +26,7 @@ const _: () = assert!(2 * RETENTION_CHUNK_ROWS <= EXPIRE_LIMIT_ROWS);
 
 /// Runs until `stop` is set. To keep idle rounds cheap, a scan stops at a full chunk of unexpired rows. Expired rows
 /// beyond that chunk are deleted in a later round.
-pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut stop: watch::Receiver<bool>) {
+pub(crate) async fn run(context: &Arc<DeliveryContext>, leadership: &Leadership, mut stop: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(RETENTION_INTERVAL_MS));
     ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
     loop {
@@ -42,8 +45,8 @@ pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut 
             if expire_tokens(context, group, now).await {
                 ticks.reset_immediately();
             }
-            for (uid, kept_ms) in &kept {
-                match expire(context, group, now, *uid, *kept_ms).await {
+            for (uid, kept_ms) in find_expired(context, (group, now), kept.clone(), stop.clone()).await {
+                match expire(context, group, now, uid, kept_ms).await {
                     Ok(false) => {}
                     Ok(true) => ticks.reset_immediately(),
                     Err(why) => tracing::info!(%group, %uid, %why, "could not delete expired messages; will retry"),
@@ -53,11 +56,34 @@ pub(crate) async fn run(context: &DeliveryContext, leadership: &Leadership, mut 
     }
 }
 
-/// Returns the retention period of each queue and each bus's dead-letter table.
+/// Returns the retention period of each queue and each bus's dead-letter table. Accounts take turns.
 fn retention_periods(view: &View) -> Vec<(Uid, u64)> {
-    let queues = view.every_queue().map(|queue| (queue.uid, u64::from(queue.settings.retention_s) * 1_000));
-    let buses = view.every_bus().map(|bus| (bus.uid, BUS_DEAD_LETTERS_KEPT_MS));
-    queues.chain(buses).collect()
+    let queues = view.every_queue().map(|it| (it.account, (it.uid, u64::from(it.settings.retention_s) * 1_000)));
+    let buses = view.every_bus().map(|bus| (bus.account, (bus.uid, BUS_DEAD_LETTERS_KEPT_MS)));
+    in_turns(queues.chain(buses), |it| it.0).into_iter().map(|(_, period)| period).collect()
+}
+
+/// Returns those of `kept` that have expired rows or cannot be read. It searches on a thread of its own, because one
+/// account's thousands of queues would otherwise hold up the calls and deliveries of all.
+async fn find_expired(
+    context: &Arc<DeliveryContext>,
+    (group, now): (GroupId, Millis),
+    mut kept: Vec<(Uid, u64)>,
+    stop: watch::Receiver<bool>,
+) -> Vec<(Uid, u64)> {
+    let ((done, found), tables) = (oneshot::channel(), Arc::clone(&context.tables));
+    let search = move || {
+        if let Ok(rows) = tables.view(group) {
+            let expired =
+                |uid, before_ms| read::stored_before(&*rows, uid, Sequence(0), before_ms, RETENTION_CHUNK_ROWS);
+            kept.retain(|(uid, kept_ms)| {
+                !*stop.borrow() && !expired(*uid, now.0.saturating_sub(*kept_ms)).is_ok_and(|items| items.is_empty())
+            });
+        }
+        drop(done.send(kept));
+    };
+    context.spawn.block(TaskKind::Maintenance, Box::new(search));
+    found.await.unwrap_or_default()
 }
 
 /// Returns whether expired tokens may be left. After an error, the next round tries again.
