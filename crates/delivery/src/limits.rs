@@ -133,13 +133,8 @@ pub const COUNT_LIMIT_QUERIES: usize = 2;
 pub const COUNT_WAITING_LIMIT_QUERIES: u64 = 128;
 /// How long the backlog's sampler counts before it lets queries of the same group go first.
 pub const COUNT_SLICE_MS: u64 = 100;
-/// Maximum slices per queue or target in one sample.
-pub const COUNT_LIMIT_SLICES: usize = 600;
-/// How long an unused count is kept. It is longer than the longest pause between samples.
-pub const COUNT_KEPT_MS: u64 = 2 * BACKLOG_INTERVAL_MS * BACKLOG_PAUSE_FACTOR;
-/// Counting large backlogs lengthens the pause between samples this many times less than other work, so that it keeps
-/// up with a backlog that grows fast.
-pub const COUNT_PAUSE_DIVISOR: u64 = 10;
+/// How long an unused count is kept. It is far longer than the time between two readings of a backlog.
+pub const COUNT_KEPT_MS: u64 = 500_000;
 /// Maximum queues for which a group remembers when their first message is due. Beyond that it starts over.
 pub const FIRST_DUE_LIMIT_QUEUES: usize = 16_384;
 /// Maximum stored events examined per event id and bus. Duplicates occur only if a bus-to-bus delivery was repeated.
@@ -175,12 +170,15 @@ const _: () = assert!(PAYLOADS_LIMIT_BYTES <= u32::MAX as usize);
 const _: () = assert!(STOP_LIMIT_MS > HTTP_LIMIT_MS + HTTP_BODY_LIMIT_MS);
 /// Messages deleted per purge step. Small, because apply reads each one with its payload.
 pub const PURGE_CHUNK_ROWS: usize = 64;
-/// The shortest pause between two samples of the backlog metrics.
+/// The pause between two samples of the backlog metrics.
 pub const BACKLOG_INTERVAL_MS: u64 = 5_000;
 /// Maximum rules in the sample of a group's backlog. Further ones count only for their bus.
 pub const BACKLOG_LIMIT_RULES: usize = 1_000;
-/// The pause is this many times as long as the last sample took, which usually limits sampling to 2 % of one core.
-pub const BACKLOG_PAUSE_FACTOR: u64 = 50;
-/// The longest pause, unless a large backlog was counted. One account's many failing targets make every sample slow, and
-/// must not delay the alarms of the others.
-pub const BACKLOG_PAUSE_LIMIT_MS: u64 = 30_000;
+/// Every sample reads this many backlogs, each of one queue or target in one group. Accounts take turns.
+pub const BACKLOG_FRESH_READS: usize = 1_000;
+/// Further backlogs keep their last values for this many samples.
+pub const BACKLOG_REFRESH_SAMPLES: u64 = 6;
+/// How long a sample reads one account's backlogs. After that it reads only those that have no value yet.
+pub const BACKLOG_ACCOUNT_LIMIT_MS: u64 = 500;
+/// How long a sample counts large backlogs. After that it reports lower bounds, and the next one continues.
+pub const BACKLOG_COUNT_LIMIT_MS: u64 = 1_000;

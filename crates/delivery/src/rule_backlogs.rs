@@ -29,21 +29,19 @@ impl<'a> RuleBacklogs<'a> {
         Self { rows, view, now, found: BTreeMap::new() }
     }
 
-    fn add(&mut self, lane: &Lane, pending: u64, oldest: Millis) {
-        let empty = RuleBacklog { bus: lane.bus, rule: Some(lane.rule), pending: 0, age_ms: 0 };
+    fn add(&mut self, lane: &Lane, pending: u64, age_ms: u64, has_more: bool) {
+        let empty = RuleBacklog { bus: lane.bus, rule: Some(lane.rule), pending: 0, age_ms: 0, has_more };
         let (_, backlog) = self.found.entry(lane.rule).or_insert_with(|| (acting_account(self.view, lane), empty));
         backlog.pending += pending;
-        backlog.age_ms = backlog.age_ms.max(self.now.since(oldest));
+        backlog.age_ms = backlog.age_ms.max(age_ms);
+        backlog.has_more |= has_more;
     }
 
-    /// Adds a target that has `count` references.
-    pub(crate) fn add_references(&mut self, target: Uid, count: u64) -> Result<(), Error> {
-        let (rows, view) = (self.rows, self.view);
-        let Some(lane) = view.lane(target) else { return Ok(()) };
-        let first = read::refs_of(rows, target, Sequence(0), 1)?;
-        let oldest = first.first().map(|(sequence, _)| read::event(rows, *sequence)).transpose()?.flatten();
-        self.add(lane, count, oldest.map_or(self.now, |event| event.accepted));
-        Ok(())
+    /// Adds a target that has `count` references, or perhaps more. The oldest has `age_ms`.
+    pub(crate) fn add_references(&mut self, target: Uid, count: u64, age_ms: u64, has_more: bool) {
+        if let Some(lane) = self.view.lane(target) {
+            self.add(lane, count, age_ms, has_more);
+        }
     }
 
     /// Adds the deliveries above the watermark that have no reference, and returns the sample. Lanes that fall behind
@@ -59,7 +57,7 @@ impl<'a> RuleBacklogs<'a> {
                         && done.binary_search(&lane.uid).is_err()
                         && (stored.owners == 0 || read::reference(rows, lane.uid, *sequence)?.is_none())
                     {
-                        self.add(lane, 1, stored.accepted);
+                        self.add(lane, 1, self.now.since(stored.accepted), false);
                     }
                 }
             }
@@ -74,7 +72,8 @@ impl<'a> RuleBacklogs<'a> {
         let mut sums = BTreeMap::new();
         for (position, (_, backlog)) in in_turns(self.found.into_values(), |it| it.0).into_iter().enumerate() {
             let (bus, rule) = (backlog.bus, backlog.rule.filter(|_| position < BACKLOG_LIMIT_RULES));
-            let sum = sums.entry((bus, rule)).or_insert(RuleBacklog { bus, rule, pending: 0, age_ms: 0 });
+            let sum = sums.entry((bus, rule)).or_insert(RuleBacklog { rule, pending: 0, ..backlog });
+            sum.has_more |= backlog.has_more;
             (sum.pending, sum.age_ms) = (sum.pending + backlog.pending, sum.age_ms.max(backlog.age_ms));
         }
         sums.into_values().collect()
@@ -92,7 +91,7 @@ mod tests {
     fn an_account_lists_as_many_rules_as_the_others_leave() {
         let (rows, (view, targets)) = (InMemory::default(), busy_and_quiet(3, BACKLOG_LIMIT_RULES + 9));
         let mut backlogs = RuleBacklogs::new(&rows, &view, Millis(0));
-        targets.into_iter().for_each(|target| backlogs.add_references(target, 2).unwrap());
+        targets.into_iter().for_each(|target| backlogs.add_references(target, 2, 0, false));
         let sample = backlogs.finish().unwrap();
         let unlisted = sample.iter().filter(|it| it.rule.is_none()).map(|it| (it.bus, it.pending));
         assert_eq!((sample.len(), Vec::from_iter(unlisted)), (BACKLOG_LIMIT_RULES + 1, vec![(Uid(1), 20)]));

@@ -15,6 +15,8 @@ pub struct RuleBacklog {
     pub pending: u64,
     /// The age of the oldest of those events.
     pub age_ms: u64,
+    /// Whether there are more than were counted.
+    pub has_more: bool,
 }
 
 /// The messages of one queue in one group.

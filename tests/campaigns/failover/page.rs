@@ -206,7 +206,7 @@ fn introduction() -> String {
          catch up and every event acknowledged by then must arrive; every tenth time all callers are held, and every event and every written tag is\n\
          looked for.\n\n\
          A gap is the longest time without an acknowledgement between the fault and the moment when all replicas have caught up: of all producers\n\
-         together, of the one producer that waited longest, and of the writer of tags. The API has no ordering keys yet, so that failover-control is measured\n\
+         together, of the one producer that waited longest, and of the writer of tags. The producers use no ordering keys, so failover-control is measured\n\
          by the control plane alone.\n\n\
          **The bound of repeats.** A lead delivers again only what an earlier lead had attempted and not confirmed by a checkpoint, and of that there\n\
          is never more than `max_unconfirmed_deliveries` ({UNCONFIRMED_DELIVERIES} here; DL-2). A lead lasts for a part of one term. So a shard group repeats at most\n\

@@ -158,7 +158,7 @@ mod tests {
         run(&mut rows, Kind::Detach(detach));
         let view = view();
         let mut backlogs = crate::rule_backlogs::RuleBacklogs::new(&rows, &view, bascule_model::time::Millis(8));
-        backlogs.add_references(Uid(11), 1).unwrap();
+        backlogs.add_references(Uid(11), 1, 0, false);
         let found: Vec<_> = backlogs.finish().unwrap().iter().map(|it| (it.rule, it.pending, it.age_ms)).collect();
         assert_eq!(found, [(Some(Uid(10)), 39, 7)]);
     }

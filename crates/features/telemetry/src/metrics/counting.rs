@@ -149,11 +149,13 @@ pub(super) fn put(store: &Mutex<Store>, call: &PutCall) {
 pub(super) struct Waiting {
     pub(super) pending: u64,
     pub(super) age_s: u64,
+    has_more: bool,
 }
 
 impl Waiting {
     pub(super) fn add(&mut self, more: Self) {
         (self.pending, self.age_s) = (self.pending + more.pending, self.age_s.max(more.age_s));
+        self.has_more |= more.has_more;
     }
 }
 
@@ -164,7 +166,8 @@ pub(super) fn waiting<'a>(view: &View, rules: impl Iterator<Item = &'a RuleBackl
         let Some(account) = view.bus_by_uid(backlog.bus).map(|bus| bus.account) else { continue };
         let rule = backlog.rule.map(|rule| Subject::rule(account, rule));
         for subject in [Subject::account(account), Subject::bus(account, backlog.bus)].into_iter().chain(rule) {
-            all.entry(subject).or_default().add(Waiting { pending: backlog.pending, age_s: backlog.age_ms / 1_000 });
+            let RuleBacklog { pending, age_ms, has_more, .. } = *backlog;
+            all.entry(subject).or_default().add(Waiting { pending, age_s: age_ms / 1_000, has_more });
         }
     }
     all
@@ -178,9 +181,12 @@ pub(super) fn backlog(store: &Mutex<Store>, view: &View, GroupBacklog { group, r
     let sample = |metric: Metric, value: u64| (Slot::of(metric).in_group(group.0), Tally::measured(value));
     let mut store = store.lock();
     store.add_to_node(Slot::samples(Level::Rule).in_group(group.0));
-    for (subject, Waiting { pending, age_s }) in all {
+    for (subject, Waiting { pending, age_s, has_more }) in all {
         let tallies = [sample(Metric::PendingEvents, pending), sample(Metric::ApproximateBacklogAge, age_s)];
         store.add(subject, view.index, &tallies);
+        if has_more {
+            store.add(subject, view.index, &[(Slot::INCOMPLETE, Tally::ONE)]);
+        }
     }
     accounts.into_iter().for_each(|account| store.miss_rules_of(account));
 }

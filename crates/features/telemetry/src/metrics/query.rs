@@ -267,13 +267,11 @@ fn no_room(level: Level) -> String {
         Level::Account => format!("{on_node} accounts"),
         Level::Bus => format!("{on_node} buses, at most {in_account} per account; the account's metrics include it"),
         Level::Rule => format!("{on_node} rules, at most {in_account} per account; the bus's metrics include it"),
-        Level::Queue => {
-            format!("{on_node} queues, at most {in_account} per account, and needs time to count a large one")
-        }
+        Level::Queue => format!("{on_node} queues, at most {in_account} per account"),
     };
     format!(
         "this {} may not have been counted in some periods, because a node keeps metrics for {limit}. \
-         Older periods are also dropped if the account exceeds its share of their memory",
+         A large backlog takes time to count. Older periods are dropped if the account exceeds its share of their memory",
         level.word()
     )
 }

@@ -110,7 +110,12 @@ impl Node {
     }
 
     fn sample(&self, group: u32, pending: u64, age_ms: u64) {
-        let rule = (pending > 0).then_some(RuleBacklog { bus: Uid(BUS), rule: Some(Uid(RULE)), pending, age_ms });
+        self.sample_at_least(group, pending, age_ms, false);
+    }
+
+    fn sample_at_least(&self, group: u32, pending: u64, age_ms: u64, has_more: bool) {
+        let rule = RuleBacklog { bus: Uid(BUS), rule: Some(Uid(RULE)), pending, age_ms, has_more };
+        let rule = (pending > 0).then_some(rule);
         counting::backlog(
             &self.store,
             &self.view,
@@ -366,6 +371,17 @@ fn memory_stays_flat_with_100_000_rules() {
             "{} bytes, {kept_s} s",
             tier.size_bytes
         );
+    }
+}
+
+#[test]
+fn a_lower_bound_of_pending_events_is_marked_as_partial() {
+    for has_more in [false, true] {
+        let node = Node::with_rules(1);
+        node.sample(1, 0, 0);
+        node.sample_at_least(2, 5_000, 1_000, has_more);
+        let found = read(&[Some(&node)], query(Metric::PendingEvents, "b", 10));
+        assert_eq!((points(&found), found.is_partial), (vec![(0, 5_000.0)], has_more));
     }
 }
 
