@@ -85,7 +85,6 @@ impl ArchiveRetention {
                     }
                 }
             }
-            tokio::task::yield_now().await;
         }
         self.events.record(events, &[]);
         self.bytes.record(bytes, &[]);
@@ -93,6 +92,8 @@ impl ArchiveRetention {
     }
 
     async fn expire(&self, context: &DeliveryContext, group: GroupId, term: u64, uid: Uid) -> Result<bool, Failure> {
+        // One account can have thousands of log groups, whose reads must not hold up this thread's other tasks.
+        tokio::task::coop::consume_budget().await;
         let (now, kept_ms) = (context.propose.time(group, term), context.view_store.current().retention_ms(uid));
         let size = context.put.quotas().usage().archives.get(&uid).copied().unwrap_or_default();
         if !has_rows_to_delete(&*context.tables.view(group)?, uid, (now, kept_ms), size.first_minute)? {
