@@ -249,14 +249,18 @@ impl Dispatcher {
                 timer.set(wanted);
             }
             tokio::select! {
-                Some((start, attempted)) = state.attempts.next() => self.report_all(&mut state, (start, attempted)),
+                // A proposal is sent only once it is polled. Many failing targets always have a finished attempt, and
+                // must not delay it, because the next event of each ordering key waits for it.
+                biased;
                 answer = answered(&mut state.answer) => self.handle_replies(&mut state, answer)?,
+                Some((start, attempted)) = state.attempts.next() => self.report(&mut state, start, attempted),
                 () = self.signal.changed() => {}
                 _ = changes.changed() => {}
                 _ = leadership.changed() => {}
                 _ = stop.changed() => {}
                 () = &mut timer => {}
             }
+            self.report_finished(&mut state);
         }
     }
 
@@ -417,11 +421,9 @@ impl Dispatcher {
     }
 
     /// Processes all finished attempts before the next step.
-    fn report_all(&self, state: &mut DispatchState, first: (AttemptStart, EndedAttempt)) {
-        let mut next = Some(first);
-        while let Some((start, attempted)) = next {
+    fn report_finished(&self, state: &mut DispatchState) {
+        while let Some((start, attempted)) = state.attempts.next().now_or_never().flatten() {
             self.report(state, start, attempted);
-            next = state.attempts.next().now_or_never().flatten();
         }
     }
 
