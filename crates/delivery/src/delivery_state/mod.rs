@@ -318,7 +318,8 @@ impl GroupDeliveryState {
             let may = |lane_state: &LaneState| {
                 // INVARIANT DL-2: no attempt starts while the limit of unconfirmed deliveries is reached.
                 let starts = capacity.of(lane_state) > 0 && lane_state.starts_at(now).is_some_and(|at| at <= now);
-                starts && !lane_state.gone && self.is_within_share(lane_state)
+                let has_expired = || lane_state.lane.expires_at().is_some_and(|at| at <= now);
+                starts && !lane_state.gone && !has_expired() && self.is_within_share(lane_state)
             };
             // Round robin, so that a long lane does not starve the others.
             let uid = self.lane_states.active_from(self.turn).find(|lane_state| may(lane_state))?.target.uid;
@@ -345,7 +346,7 @@ impl GroupDeliveryState {
         }
     }
 
-    /// Cancels pending deliveries to deleted targets, up to the unconfirmed limit.
+    /// Cancels pending deliveries to deleted targets, within the unconfirmed limit.
     pub fn cancel_gone(&mut self) {
         let gone: Vec<Uid> = self
             .lane_states
@@ -353,13 +354,13 @@ impl GroupDeliveryState {
             .filter(|lane_state| lane_state.gone)
             .map(|lane_state| lane_state.target.uid)
             .collect();
+        let mut capacity = self.capacity().without_attempts();
         for target in gone {
-            let capacity = self.capacity();
             let Some(lane_state) = self.lane_states.get_mut(&target) else { continue };
-            let capacity = capacity.of(lane_state);
-            let held: Vec<Sequence> =
-                lane_state.lane.waiting_last_first().map(|pending| pending.sequence).take(capacity).collect();
+            let waiting = lane_state.lane.waiting_last_first().map(|pending| pending.sequence);
+            let held: Vec<Sequence> = waiting.take(capacity.of(lane_state)).collect();
             for sequence in &held {
+                capacity.take_one(lane_state);
                 lane_state.lane.forget(*sequence);
             }
             for sequence in held {
@@ -368,9 +369,9 @@ impl GroupDeliveryState {
         }
     }
 
-    /// Removes and returns waiting deliveries that were given up or, up to the unconfirmed limit, are too old.
+    /// Removes and returns waiting deliveries that were given up or, within the unconfirmed limit, are too old.
     pub fn expired(&mut self, now: Millis) -> Vec<DeadDelivery> {
-        let mut capacity = self.capacity();
+        let mut capacity = self.capacity().without_attempts();
         let mut dead = self.take_given_up();
         self.lane_states.for_each_due(now, |lane_state| {
             while capacity.of(lane_state) > 0

@@ -76,6 +76,12 @@ impl Capacity {
         if lane_state.target.limits.is_forwarder { self.forwarders } else { self.others }
     }
 
+    /// Returns the part that cancelled or expired deliveries may take in one step. They come before the attempts, so a
+    /// large backlog would otherwise take all that each commit frees, and stop the other lanes.
+    pub(super) const fn without_attempts(self) -> Self {
+        Self { others: self.others - self.others / 4, forwarders: self.forwarders - self.forwarders / 4 }
+    }
+
     pub(super) const fn take_one(&mut self, lane_state: &LaneState) {
         let left = if lane_state.target.limits.is_forwarder { &mut self.forwarders } else { &mut self.others };
         *left = left.saturating_sub(1);

@@ -39,3 +39,20 @@ fn slow_forwarders_hold_only_the_share_of_their_account() {
     state.report(open[0], AttemptOutcome::Accepted, Millis(1), 0);
     assert_eq!(starts(&mut state).len(), 1);
 }
+
+#[test]
+fn a_cancelled_or_expired_backlog_leaves_room_for_other_lanes() {
+    for is_deleted in [true, false] {
+        let (mut state, limits) = (GroupDeliveryState::new(128, Sequence(1), Millis(0)), LaneLimits::new(4_096, 64));
+        let now = Millis(if is_deleted { 1 } else { limits.age_ms + 1 });
+        (1..=1_000).for_each(|number| state.event(Sequence(number), Millis(0), &[lane(1, 1, limits)]).unwrap());
+        state.event(Sequence(1_001), now, &[lane(2, 2, limits)]).unwrap();
+        if is_deleted {
+            state.update_target(Uid(1), None);
+        }
+        state.cancel_gone();
+        assert_eq!(state.expired(now).len() + state.waiting_outcomes(), 96);
+        let started = std::iter::from_fn(|| state.next(now, |_, _| Ok(()))).map(|start| start.target);
+        assert_eq!(Vec::from_iter(started), [Uid(2)], "{is_deleted}");
+    }
+}
