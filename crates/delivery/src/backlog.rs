@@ -1,7 +1,9 @@
 //! Samples the backlog of the groups that this node leads, and exports it as gauges. This also keeps the counts of
 //! large backlogs up to date, so that a query has little left to count.
 //!
-//! The gauges have no labels. The backlog of each rule and queue goes to the leadership tracker, where their metrics find it.
+//! In: the view, and the rows of those groups.
+//! Out: gauges without labels. The backlog of each rule and queue goes to the leadership tracker, where their metrics find it.
+//! Never: reads rows on a thread that serves calls.
 
 mod readings;
 mod sample;
