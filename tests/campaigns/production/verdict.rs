@@ -98,7 +98,7 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         verdict.findings.extend(reporting(episode, is_timed).iter().map(|text| format!("{what}: {text}")));
     }
     let p99 = |turn| percentile_ms(&verdict.figures, turn, 99);
-    let calm_ms = run.turns.first().and_then(p99).unwrap_or_default();
+    let calm_ms = baseline_ms(run.turns.iter().map(p99).collect());
     for turn in &run.turns {
         let wrong = match p99(turn) {
             Some(ms) if ms <= 2 * calm_ms => continue,
@@ -108,6 +108,15 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         verdict.findings.push(format!("while one account took {}, {wrong}", turn.takes));
     }
     verdict
+}
+
+/// The p99 that all turns are compared with: that of the first, in which the greedy account does nothing. If noise has
+/// raised it above the median of all turns, it would hide slow ones, so the median takes its place.
+fn baseline_ms(mut turns: Vec<Option<u64>>) -> u64 {
+    let first = turns.first().copied().flatten().unwrap_or_default();
+    turns.retain(Option::is_some);
+    turns.sort_unstable();
+    first.min(turns.get(turns.len() / 2).copied().flatten().unwrap_or_default())
 }
 
 /// A percentile of the time from put to arrival, over all events that were put during a turn. The runs of

@@ -150,3 +150,15 @@ fn a_greedy_account_may_at_most_double_the_p99_of_the_others() {
         check(&run, true, expected);
     }
 }
+
+#[test]
+fn a_noisy_first_turn_does_not_raise_the_baseline() {
+    for (turns, expected) in [
+        (vec![Some(30), Some(90), Some(90)], 30),
+        (vec![Some(216), Some(30), Some(32), None, Some(90), Some(28)], 32),
+        (vec![None, Some(30)], 0),
+        (Vec::new(), 0),
+    ] {
+        assert_eq!(baseline_ms(turns.clone()), expected, "{turns:?}");
+    }
+}
