@@ -123,7 +123,7 @@ pub const ATTEMPTS_LIMIT_BYTES: usize = 512 * 1_024;
 pub const THROTTLE_REPORT_INTERVAL_MS: u64 = 1_000;
 /// Rows per segment of a count. A change to one of them has all of them read again.
 pub const COUNT_CHUNK_ROWS: usize = 2_048;
-/// Changes are noted for blocks of this many sequence numbers or milliseconds.
+/// Changes are noted for blocks of this many sequence numbers or milliseconds. No page spans two blocks.
 pub const COUNT_CHANGE_BLOCK_POSITIONS: u64 = 256;
 /// How long one query counts rows. After that it reports a lower bound, and the next one continues.
 pub const COUNT_QUERY_LIMIT_MS: u64 = 1_500;

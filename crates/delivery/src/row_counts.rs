@@ -153,9 +153,9 @@ fn note_changes(batch: &Batch, changed: &mut BTreeMap<Counted, BTreeSet<u64>>) {
         let (first, second) = (numbers.next().unwrap_or_default(), numbers.next().unwrap_or_default());
         let counted = match key.table {
             Table::Visible | Table::VisiblePages => Counted::Messages(Uid(first)),
-            Table::Refs => Counted::References(Uid(first)),
+            Table::Refs | Table::RefPages => Counted::References(Uid(first)),
             // INVARIANT SH-2: adding or deleting a reference also changes its event's row.
-            Table::Events | Table::Exceptions => {
+            Table::Events | Table::EventPages | Table::Exceptions => {
                 events.insert(first / COUNT_CHANGE_BLOCK_POSITIONS);
                 continue;
             }

@@ -12,7 +12,7 @@ pub const DETACH_REWRITE_LIMIT_BYTES: usize = 32 * 1024 * 1024;
 pub const CHECKPOINT_OUTCOMES_LIMIT_ROWS: usize = 4_096;
 /// Maximum event rows that the watermark passes in one checkpoint.
 pub const CHECKPOINT_STEP_LIMIT_ROWS: usize = 4_096;
-/// Maximum rows with payloads held in memory during a table scan.
+/// Maximum rows with payloads that one step of a table scan returns.
 pub const SCAN_CHUNK_ROWS: usize = 64;
 /// Maximum messages per receive.
 pub const RECEIVE_LIMIT_ROWS: usize = 500;
@@ -34,7 +34,7 @@ pub const TOMBSTONE_READ_LIMIT_BYTES: usize = 32 * 1024 * 1024;
 pub const MEASURE_LIMIT_ROWS: usize = SCAN_CHUNK_ROWS;
 /// Maximum messages or dead letters per expire command.
 pub const EXPIRE_LIMIT_ROWS: usize = 1_024;
-/// Maximum events held in memory while a leader reads a backlog.
+/// Maximum events per step while a leader reads a backlog.
 pub const EVENTS_SCAN_CHUNK_ROWS: usize = 16;
 /// Maximum messages held in memory while scanning for expired ones.
 pub const EXPIRY_SCAN_CHUNK_ROWS: usize = 16;

@@ -112,6 +112,10 @@ pub enum Table {
     MessagePages = 83,
     /// Shard, in pages: (queue uid, due, sequence) → target uid. Like `Visible`, for those messages.
     VisiblePages = 84,
+    /// Shard, in pages: (sequence) → what `Events` would hold, if that is small.
+    EventPages = 85,
+    /// Shard, in pages: (target uid, sequence) → nothing. Like `Refs`, for references without data.
+    RefPages = 86,
     /// Shard: (replay uid) → the replay's position, counts and share of its rate limit.
     Replays = 90,
     /// Shard: (both halves of a lane id) → the floor and last use of a lane in another region.
@@ -132,7 +136,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 59] = [
+    pub const ALL: [Self; 61] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -184,6 +188,8 @@ impl Table {
         Self::BodyOwners,
         Self::MessagePages,
         Self::VisiblePages,
+        Self::EventPages,
+        Self::RefPages,
         Self::Replays,
         Self::TransferLanes,
         Self::TransferLaneAges,
@@ -226,6 +232,8 @@ impl Table {
                 | Self::BodyOwners
                 | Self::MessagePages
                 | Self::VisiblePages
+                | Self::EventPages
+                | Self::RefPages
                 | Self::TransferLanes
                 | Self::TransferLaneAges
                 | Self::TransferArrivals

@@ -199,7 +199,8 @@ impl Tables for NodeRows {
         if self.bug == InjectedBug::EarlyPromotion {
             promote_followers(&mut batch);
         }
-        let is_reference = |table| matches!(table, Table::Events | Table::Messages | Table::MessagePages);
+        let is_reference =
+            |table| matches!(table, Table::Events | Table::EventPages | Table::Messages | Table::MessagePages);
         let has_references = batch.changes.iter().any(|(key, _)| is_reference(key.table));
         self.buffered.commit(group, batch, applied)?;
         // A later entry or snapshot can hide a fault, so the first one is kept. A full check of each commit takes too long.

@@ -10,7 +10,7 @@ use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_statemachine::key;
 use bascule_statemachine::ports::query::{Depth, LastAttempts, QueueSize, TargetBacklog};
 use bascule_statemachine::ports::tables::Read;
-use bascule_statemachine::shard::{Error, messages, read};
+use bascule_statemachine::shard::{Error, read, with_pages};
 use bascule_statemachine::table_ids::Table;
 
 use crate::limits::{COUNT_CHUNK_ROWS, EVENTS_CHUNK_ROWS};
@@ -156,7 +156,7 @@ fn index_chunk(rows: &dyn Read, table: Table, uid: Uid, within: Range<u64>) -> R
     let position = |key: &key::Key| key.numbers().nth(1);
     let mut limit_rows = COUNT_CHUNK_ROWS;
     loop {
-        let found = messages::scan(rows, &range, limit_rows)?;
+        let found = with_pages::scan(rows, &range, limit_rows)?;
         let next = found.last().filter(|_| found.len() == limit_rows).and_then(|(key, _)| position(key));
         let mut tally = Tally::default();
         for (_, value) in found.iter().take_while(|(key, _)| next.is_none() || position(key) != next) {

@@ -4,6 +4,7 @@ use std::cell::Cell;
 
 use bascule_model::time::Millis;
 use bascule_model::uid::ControlIndex;
+use bascule_statemachine::codec::frame::{SIZED_FORMAT, SLOT_BYTES};
 use bascule_statemachine::codec::shard::{
     Append, Checkpoint, Command, Detach, DetachReason, Entry, Event, FinalStatus, Kind, NewMessage, Outcome, Receive,
     SendMessages, Stamp,
@@ -77,10 +78,10 @@ impl Leader {
         );
     }
 
-    fn append(&self, rule: u64, count: usize) {
+    fn append(&self, rule: u64, count: usize, frame: &Bytes) {
         let id = Bytes::from_static(&[7; 16]);
         let stamp = Some(Stamp { control_index: 5, rules: vec![rule], ..Stamp::default() });
-        let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"e") };
+        let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: frame.clone() };
         self.run(
             9,
             vec![Kind::Append(Append { events: vec![event; 10], token: None, origin: None, guards: None }); count / 10],
@@ -148,9 +149,18 @@ fn a_count_that_runs_out_of_time_says_so_and_is_continued() {
 
 #[test]
 fn pending_events_are_counted_with_and_without_references() {
+    assert_counted(&Bytes::from_static(b"e"));
+}
+
+#[test]
+fn pending_events_in_pages_are_counted_too() {
+    assert_counted(&[&[SIZED_FORMAT, 1, 0, 0, 0, 100, 0][..], &[0; SLOT_BYTES], &[5; 100]].concat().into());
+}
+
+fn assert_counted(frame: &Bytes) {
     let leader = Leader::new();
-    leader.append(TARGET.rule.0, 6_000);
-    leader.append(99, 3_000);
+    leader.append(TARGET.rule.0, 6_000, frame);
+    leader.append(99, 3_000, frame);
     assert!(quick_backlog(&*leader.tables.view(GROUP).unwrap(), TARGET).unwrap().more);
     assert_eq!(leader.pending(), 6_000);
     let checkpoint = |watermark, sequences: &[u64]| {
@@ -167,7 +177,7 @@ fn pending_events_are_counted_with_and_without_references() {
         leader.run(9, vec![Kind::Detach(detach)]);
         assert_eq!(leader.pending(), 5_997, "after {followed}");
     }
-    leader.append(TARGET.rule.0, 100);
+    leader.append(TARGET.rule.0, 100, frame);
     assert_eq!(leader.pending(), 6_097);
     leader.run(9, checkpoint(4_000, &[3, 3_000, 9_100]));
     assert_eq!(leader.pending(), 6_094);

@@ -205,7 +205,7 @@ impl Event {
     }
 }
 
-/// Row of `Events`.
+/// Row of `Events`, or record of `EventPages`.
 #[derive(Clone, PartialEq, Message)]
 pub struct EventRow {
     /// The event as appended.

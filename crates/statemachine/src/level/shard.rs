@@ -29,7 +29,7 @@ levels! {
     struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies };
     struct BodyRef: SharedBodies { number, bytes, archive, minute };
     struct BodyRow: SharedBodies { event_id, stamp_hash, frame };
-    struct PageRow: SharedBodies { used_slots, values };
+    struct PageRow: SharedBodies { used_slots, values, rows };
     enum FinalStatus: Base { Unspecified, Delivered, DeadLettered, Cancelled, Undecryptable, Expired };
     struct Outcome: Base { sequence, target, terminal as FinalStatus, reason };
     struct Checkpoint: Base { watermark, outcomes };

@@ -4,13 +4,14 @@
 use bascule_model::uid::{Sequence, Uid};
 
 use super::ordered;
+use crate::codec::frame::is_sized;
 use crate::codec::shard::{Append, BodyRef, DeadLetterRow, DirectTarget, Event, FinalStatus, Redeliver, RefRow, Stamp};
 use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_tracked_apart};
 use crate::shard::facts::StoredFact;
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, archive, bodies, event_rows, messages, quarantine, queue, rows, size};
+use crate::shard::{Error, archive, bodies, event_rows, messages, quarantine, queue, references, rows, size};
 use crate::table_ids::Table;
 
 /// Appends the events in order.
@@ -45,7 +46,7 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     let archived = archive::store(ctx, sequence, event, stamp)?;
     let event = &*archive::without_archive_keys(event, stamp);
     ctx.facts.stored(ctx.meta.time_ms, StoredFact { sequence, event: event.clone(), skip: skip.to_vec() });
-    let references = reference(ctx, sequence, stamp, skip)?;
+    let references = reference(ctx, sequence, (event, stamp), skip)?;
     let (chains, waits) = ordered::join(ctx, sequence, stamp, skip)?;
     let mut messages = 0;
     for direct in &stamp.direct {
@@ -57,14 +58,19 @@ pub(super) fn append_event(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, s
     let body =
         if needs_body { bodies::add_for_event(ctx, event, archived, messages + u64::from(has_row))? } else { None };
     if has_row {
-        event_rows::insert(ctx, sequence, event, references + chains, body);
+        event_rows::insert(ctx, sequence, event, references + chains, body)?;
     }
     direct(ctx, sequence, (event, body), stamp)?;
     Ok(sequence)
 }
 
 // INVARIANT SH-8: while a lane is detached, each new event for its target gets a reference when it is applied.
-fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, skip: &[u64]) -> Result<u32, Error> {
+fn reference(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    sequence: u64,
+    (event, stamp): (&Event, &Stamp),
+    skip: &[u64],
+) -> Result<u32, Error> {
     let mut targets = Vec::new();
     for rule in &stamp.rules {
         let lanes = ctx.lanes_of(*rule)?.iter();
@@ -74,7 +80,7 @@ fn reference(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, stamp: &Stamp, 
     }
     let mut owners = 0;
     for target in targets {
-        ctx.put(rows::reference(target, sequence), &RefRow::default());
+        references::add(ctx, [target, sequence], &RefRow::default(), is_sized(&event.frame))?;
         ctx.effect(Effect::RefsAdded { target: Uid(target) });
         owners += 1;
     }

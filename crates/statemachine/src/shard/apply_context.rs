@@ -21,11 +21,13 @@ use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_RO
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
 use crate::shard::bodies::OwnerPages;
+use crate::shard::event_rows::EventPages;
 use crate::shard::facts::Facts;
-use crate::shard::messages::{self, MessagePages, VisiblePages};
+use crate::shard::messages::{MessagePages, VisiblePages};
 use crate::shard::new_events::NewEvents;
+use crate::shard::references::{self, RefPages};
 use crate::shard::reply::Effect;
-use crate::shard::{Error, event_rows, read, rows, usage};
+use crate::shard::{Error, event_rows, read, rows, usage, with_pages};
 use crate::table_ids::Table;
 
 /// The stored status of a delivery.
@@ -65,6 +67,8 @@ impl FinishedTargets {
 pub(super) struct ShardApplyContext<'entry, 'rows> {
     pub(super) overlay: &'entry mut Overlay<'rows>,
     pub(super) meta: MetaRow,
+    pub(super) event_pages: EventPages,
+    pub(super) ref_pages: RefPages,
     pub(super) message_pages: MessagePages,
     pub(super) visible_pages: VisiblePages,
     pub(super) owner_pages: OwnerPages,
@@ -95,6 +99,8 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             overlay,
             new_events: NewEvents { sequences: meta.next_sequence..meta.next_sequence, events: Vec::new() },
             meta,
+            event_pages: EventPages::new(Table::EventPages),
+            ref_pages: RefPages::new(Table::RefPages),
             message_pages: MessagePages::new(Table::MessagePages),
             visible_pages: VisiblePages::new(Table::VisiblePages),
             owner_pages: OwnerPages::new(Table::BodyOwners),
@@ -127,6 +133,8 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             self.sweep()?;
         }
         usage::write(&mut self)?;
+        self.event_pages.write(self.overlay);
+        self.ref_pages.write(self.overlay);
         self.message_pages.write(self.overlay);
         self.visible_pages.write(self.overlay);
         self.owner_pages.write(self.overlay);
@@ -151,6 +159,18 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         &*self.overlay
     }
 
+    /// Like [`Self::rows`], with the changes in the pages that belong to `table`.
+    pub(super) fn rows_with_pages_of(&mut self, table: Table) -> &dyn Read {
+        match table {
+            Table::Events => self.event_pages.write(self.overlay),
+            Table::Refs => self.ref_pages.write(self.overlay),
+            Table::Messages => self.message_pages.write(self.overlay),
+            Table::Visible => self.visible_pages.write(self.overlay),
+            _ => {}
+        }
+        self.rows()
+    }
+
     pub(super) fn contains(&self, key: &Key) -> Result<bool, Error> {
         Ok(self.overlay.get(key)?.is_some())
     }
@@ -169,15 +189,14 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     }
 
     pub(super) fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
-        debug_assert!(!matches!(range.table, Table::Messages | Table::Visible), "this would miss the pages");
+        let has_pages = matches!(range.table, Table::Events | Table::Refs | Table::Messages | Table::Visible);
+        debug_assert!(!has_pages, "this would miss the pages");
         Ok(self.overlay.scan(range, limit_rows)?)
     }
 
-    /// See [`messages::scan`].
+    /// See [`with_pages::scan`].
     pub(super) fn scan_with_pages(&mut self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
-        self.message_pages.write(self.overlay);
-        self.visible_pages.write(self.overlay);
-        messages::scan(self.overlay, range, limit_rows)
+        with_pages::scan(self.rows_with_pages_of(range.table), range, limit_rows)
     }
 
     pub(super) fn effect(&mut self, effect: Effect) {
@@ -257,11 +276,11 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
     // One that waits in a chain cannot finish yet, so it counts as not pending here.
     pub(super) fn delivery_status(&mut self, sequence: u64, target: u64) -> Result<StoredDelivery, Error> {
         // INVARIANT SH-2: an event without a row has no references.
-        let Some(event) = self.fetch::<EventRow>(&rows::event(sequence))? else {
+        let Some(event) = event_rows::get(self, sequence)? else {
             return Ok(StoredDelivery::Ended);
         };
         if event.owners > 0
-            && let Some(reference) = self.fetch(&rows::reference(target, sequence))?
+            && let Some(reference) = references::get(self, [target, sequence])?
         {
             return Ok(StoredDelivery::Referenced(event, reference));
         }
@@ -277,7 +296,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             StoredDelivery::Ended => return Ok(None),
             StoredDelivery::Open(event) => event,
             StoredDelivery::Referenced(mut event, _) => {
-                self.delete(rows::reference(target, sequence));
+                references::delete(self, [target, sequence])?;
                 if let Some(key) = stamp(&event)?.key_for(target) {
                     ordered::advance(self, sequence, target, key)?;
                 }
@@ -287,7 +306,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 if event.owners == 0 && sequence < self.meta.watermark {
                     event_rows::delete(self, sequence, event_rows::footprint(sequence, &event))?;
                 } else {
-                    self.put(rows::event(sequence), &event);
+                    event_rows::update(self, sequence, &event)?;
                 }
                 event
             }
@@ -316,7 +335,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         target: u64,
         end: &OutcomeRow,
     ) -> Result<(), Error> {
-        self.delete(rows::reference(target, sequence));
+        references::delete(self, [target, sequence])?;
         event_rows::delete(self, sequence, footprint)?;
         self.count_outcome(sequence, target, end)
     }

@@ -5,9 +5,9 @@ use bascule_model::uid::{Sequence, Uid};
 
 use super::apply_context::stamp;
 use super::chain::{Chain, INCONSISTENT};
-use super::{Error, read, rows};
+use super::{Error, event_rows, read, rows};
 use crate::codec::query::BlockedKeysQuery;
-use crate::codec::shard::{EventName, EventRow, KeyHead, KeyHeads, RefRow, Stamp};
+use crate::codec::shard::{EventName, KeyHead, KeyHeads, RefRow, Stamp};
 use crate::key::Range;
 use crate::limits::{BLOCKED_KEYS_SCAN_LIMIT_ROWS, KEY_BLOCKED_AFTER_MS};
 use crate::ports::tables::Read;
@@ -68,7 +68,7 @@ pub(super) fn find_head(read: &dyn Read, target: u64, event: EventName) -> Resul
 }
 
 fn describe(read: &dyn Read, target: u64, sequence: u64, reference: RefRow) -> Result<KeyHead, Error> {
-    let row: EventRow = rows::fetch(read, &rows::event(sequence))?.ok_or(INCONSISTENT)?;
+    let row = event_rows::read(read, sequence)?.ok_or(INCONSISTENT)?;
     let chain = Chain::of(target, stamp(&row)?.key_for(target).ok_or(INCONSISTENT)?)?;
     let followers = chain.row(read)?.ok_or(INCONSISTENT)?.followers;
     // A copy, so that the payload does not stay in memory.

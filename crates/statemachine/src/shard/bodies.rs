@@ -30,7 +30,7 @@ const SOLE_OWNER: Owners = Owners { count: 1, is_archived: false };
 /// Fewer neighbouring bodies are read faster one by one than by a scan.
 const SCAN_MIN_BODIES: usize = 4;
 
-pub(super) type OwnerPages = OpenPages<3, 2>;
+pub(super) type OwnerPages = OpenPages<3, [u64; 2]>;
 
 /// A record of `BodyOwners`.
 #[derive(Clone, Copy, PartialEq, Eq)]

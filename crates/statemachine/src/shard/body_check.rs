@@ -9,7 +9,7 @@ use crate::codec::shard::{DeadLetterRow, EventRow, MessageRow};
 use crate::key::{Key, Part, Range};
 use crate::ports::tables::Read;
 use crate::shard::bodies::Owners;
-use crate::shard::{Error, archive_read, messages, pages, rows};
+use crate::shard::{Error, archive_read, pages, rows, with_pages};
 use crate::table_ids::Table;
 
 /// A violation of SH-21, with the key of the body or count.
@@ -28,7 +28,7 @@ pub enum BodyFault {
 /// # Errors
 /// Fails if a row is unreadable.
 pub fn check(read: &dyn Read) -> Result<Vec<BodyFault>, Error> {
-    let all = |table| messages::scan(read, &Range::all(table, []), usize::MAX);
+    let all = |table| with_pages::scan(read, &Range::all(table, []), usize::MAX);
     let mut found = Vec::new();
     for (_, row) in all(Table::Events)? {
         found.extend(codec::decode::<EventRow>(&row)?.body);

@@ -36,7 +36,8 @@ pub(super) fn checkpoint(ctx: &mut ShardApplyContext<'_, '_>, checkpoint: &Check
     }
     // INVARIANT SH-3: the watermark never goes back and never passes the next sequence.
     let before = ctx.meta.watermark;
-    let (mut passed, reached) = read_passed(ctx, before, checkpoint.watermark.clamp(before, ctx.meta.next_sequence))?;
+    let wanted = checkpoint.watermark.clamp(before, ctx.meta.next_sequence);
+    let (mut passed, reached) = read_passed(ctx, before, wanted)?;
     let mut last_references = read_last_references(ctx, &checkpoint.outcomes)?;
     let cancelled = ordered::cancelled_chains(ctx, &checkpoint.outcomes)?;
     let mut ended = 0;
@@ -85,7 +86,7 @@ fn record(
 type LastReferences = BTreeMap<(u64, u64), Footprint>;
 
 /// Finds such deliveries among the outcomes of a backlog, with two scans per run instead of two searches per event.
-fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -> Result<LastReferences, Error> {
+fn read_last_references(ctx: &mut ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -> Result<LastReferences, Error> {
     let mut by_target: BTreeMap<u64, Vec<u64>> = BTreeMap::new();
     for outcome in outcomes.iter().filter(|outcome| outcome.sequence < ctx.meta.watermark) {
         by_target.entry(outcome.target).or_default().push(outcome.sequence);
@@ -94,9 +95,10 @@ fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -
     for (target, mut sequences) in by_target {
         sequences.sort_unstable();
         for run in event_scan::runs(&sequences, SCAN_CHUNK_ROWS).filter(|run| run.len() > 1) {
-            let references = ctx.scan(&event_scan::span(run, Range::all(Table::Refs, [target])), SCAN_CHUNK_ROWS)?;
+            let references =
+                ctx.scan_with_pages(&event_scan::span(run, Range::all(Table::Refs, [target])), SCAN_CHUNK_ROWS)?;
             let referenced = references.iter().map(|(key, _)| rows::number(key, 1)).collect::<Result<Vec<_>, _>>()?;
-            for (sequence, row) in event_scan::read(ctx.rows(), run)? {
+            for (sequence, row) in event_scan::read(ctx.rows_with_pages_of(Table::Events), run)? {
                 let is_ordered = stamp(&row).is_ok_and(|stamp| stamp.key_for(target).is_some());
                 if row.owners == 1 && !is_ordered && referenced.binary_search(&sequence).is_ok() {
                     found.insert((target, sequence), event_rows::footprint(sequence, &row));
@@ -108,14 +110,14 @@ fn read_last_references(ctx: &ShardApplyContext<'_, '_>, outcomes: &[Outcome]) -
 }
 
 /// Reads the events in `from..to`, up to the limit of one step, and returns how far the watermark can advance.
-fn read_passed(ctx: &ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> Result<(Vec<PassedEvent>, u64), Error> {
+fn read_passed(ctx: &mut ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> Result<(Vec<PassedEvent>, u64), Error> {
     let mut passed = Vec::new();
     while from < to {
         if passed.len() >= CHECKPOINT_STEP_LIMIT_ROWS {
             return Ok((passed, from));
         }
         let chunk = Range { from: Some(from), to: Some(to), ..Range::all(Table::Events, []) };
-        let events = ctx.scan(&chunk, SCAN_CHUNK_ROWS)?;
+        let events = ctx.scan_with_pages(&chunk, SCAN_CHUNK_ROWS)?;
         let full = events.len() == SCAN_CHUNK_ROWS;
         for (key, bytes) in events {
             let sequence = rows::number(&key, 0)?;

@@ -8,7 +8,7 @@ use crate::shard::apply_context::{ShardApplyContext, StoredDelivery};
 use crate::shard::facts::LetterFact;
 use crate::shard::reply::{Reply, StoredIn};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, bodies, messages, rows, send, size};
+use crate::shard::{Error, bodies, event_rows, messages, rows, send, size};
 use crate::table_ids::Table;
 
 /// Stores a dead letter in its queue. Without a queue, or if it was deleted, uses the bus's dead-letter table.
@@ -102,7 +102,7 @@ fn letter_message(
         return Ok(message);
     }
     if bodies::move_from_event(ctx, &mut row)? {
-        ctx.put(rows::event(letter.sequence), &row);
+        event_rows::update(ctx, letter.sequence, &row)?;
     }
     if let Some(body) = row.body {
         bodies::share(ctx, body)?;

@@ -5,7 +5,7 @@ use crate::codec::shard::EventRow;
 use crate::key::Range;
 use crate::limits::SCAN_CHUNK_ROWS;
 use crate::ports::tables::Read;
-use crate::shard::{Error, rows};
+use crate::shard::{Error, event_rows, rows, with_pages};
 use crate::table_ids::Table;
 
 /// Sequence numbers are scanned together up to this distance. Stepping over one row costs less than a search.
@@ -26,10 +26,10 @@ pub(super) fn span(run: &[u64], range: Range) -> Range {
 /// Returns the events of a run that are stored, in order.
 pub(super) fn read(read: &dyn Read, run: &[u64]) -> Result<Vec<(u64, EventRow)>, Error> {
     if let [only] = *run {
-        return Ok(Vec::from_iter(rows::fetch(read, &rows::event(only))?.map(|row| (only, row))));
+        return Ok(Vec::from_iter(event_rows::read(read, only)?.map(|row| (only, row))));
     }
     let mut events = Vec::with_capacity(run.len());
-    for (key, bytes) in read.scan(&span(run, Range::all(Table::Events, [])), SCAN_CHUNK_ROWS)? {
+    for (key, bytes) in with_pages::scan(read, &span(run, Range::all(Table::Events, [])), SCAN_CHUNK_ROWS)? {
         let sequence = rows::number(&key, 0)?;
         if run.binary_search(&sequence).is_ok() {
             events.push((sequence, codec::decode(&bytes)?));

@@ -9,7 +9,7 @@ use crate::key::Range;
 use crate::limits::{DETACH_REWRITE_LIMIT_BYTES, DETACH_SCAN_LIMIT_ROWS, SCAN_CHUNK_ROWS};
 use crate::shard::apply_context::{ShardApplyContext, StoredDelivery, stamp};
 use crate::shard::reply::{Effect, Reply};
-use crate::shard::{Error, bodies, rows};
+use crate::shard::{Error, bodies, event_rows, references, rows};
 use crate::table_ids::Table;
 
 /// The bytes that a command may still rewrite, and the references written so far.
@@ -92,7 +92,7 @@ fn park(
             // A late duplicate must not lower the attempt count.
             if row.attempts >= before.attempts {
                 let row = RefRow { head_since_ms: before.head_since_ms, ..row };
-                ctx.put(rows::reference(detach.target, pending.sequence), &row);
+                references::update(ctx, [detach.target, pending.sequence], &row)?;
                 budget.refs += 1;
             }
         }
@@ -124,7 +124,7 @@ fn reference_unread(
             return Ok(from - 1);
         }
         let chunk = Range { from: Some(from), to: Some(next), ..Range::all(Table::Events, []) };
-        let events = ctx.scan(&chunk, SCAN_CHUNK_ROWS)?;
+        let events = ctx.scan_with_pages(&chunk, SCAN_CHUNK_ROWS)?;
         walked += events.len();
         let full = events.len() == SCAN_CHUNK_ROWS;
         for (key, bytes) in events {
@@ -163,7 +163,6 @@ fn add(
     budget.refs += 1;
     // The event may now wait for a long time, and its row changes with each reference.
     bodies::move_from_event(ctx, &mut event)?;
-    ctx.put(rows::event(sequence), &event);
-    ctx.put(rows::reference(target, sequence), row);
-    Ok(())
+    event_rows::update(ctx, sequence, &event)?;
+    references::add(ctx, [target, sequence], row, event.body.is_some())
 }

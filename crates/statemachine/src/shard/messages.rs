@@ -2,7 +2,7 @@
 //!
 //! A message of a direct target is a record in `MessagePages` and one in `VisiblePages`, if it has a body. Any other
 //! message is a row in `Messages` and one in `Visible`. So is a queue's second message of the same event, because the
-//! first has taken the slot. Only this module knows the difference: [`scan`] shows records as rows.
+//! first has taken the slot. Only this module knows the difference.
 
 use bytes::Bytes;
 
@@ -21,9 +21,9 @@ use crate::table_ids::Table;
 
 /// The numbers in a record of `MessagePages`.
 const FIELDS: usize = 12;
-pub(super) type MessagePages = OpenPages<2, FIELDS>;
+pub(super) type MessagePages = OpenPages<2, [u64; FIELDS]>;
 /// A record's value is the message's target.
-pub(super) type VisiblePages = OpenPages<3, 1>;
+pub(super) type VisiblePages = OpenPages<3, [u64; 1]>;
 
 /// A message's queue, sequence number and target.
 pub(super) type Position = (u64, u64, u64);
@@ -50,7 +50,7 @@ impl Message {
         self.row
     }
 
-    fn of_record(([queue, sequence], value): Record<2, FIELDS>) -> Self {
+    fn of_record(([queue, sequence], value): Record<2, [u64; FIELDS]>) -> Self {
         let [target, bus, high, low, number, bytes, archive, minute, enqueued_ms, due_ms, received, first_ms] = value;
         let (body, received) = (Some(BodyRef { number, bytes, archive, minute }), received as u32);
         let row = MessageRow { bus, body, enqueued_ms, due_ms, received, kind: KIND_EVENT, ..MessageRow::default() };
@@ -146,35 +146,22 @@ fn delete_from_index(ctx: &mut ShardApplyContext<'_, '_>, message: &Message) -> 
     Ok(())
 }
 
-/// Like [`Read::scan`], but `Messages` and `Visible` also have a row for each message in a page.
-///
-/// # Errors
-/// Fails if a row is unreadable or corrupt.
-pub fn scan(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
-    let pages_of = |table| Range { table, ..range.clone() };
-    let mut found = Vec::new();
-    if range.table == Table::Messages {
-        let records = pages::scan(read, &pages_of(Table::MessagePages), limit_rows)?;
-        found.extend(records.into_iter().map(Message::of_record).map(|message| {
-            let (queue, sequence, target) = message.position;
-            (rows::message(queue, sequence, target), codec::encode(&message.into_row()))
-        }));
-    } else if range.table == Table::Visible {
-        let records = pages::scan(read, &pages_of(Table::VisiblePages), limit_rows)?.into_iter();
-        let key = |([queue, due_ms, sequence], [target]): Record<3, 1>| rows::visible(queue, due_ms, sequence, target);
-        found.extend(records.map(|record| (key(record), Bytes::new())));
-    }
-    // Behind a backlog in pages, the scan of the rows could step over many deleted ones for nothing.
-    let last = found.last().filter(|_| found.len() == limit_rows);
-    let end = last.and_then(|(key, _)| key.numbers().nth(range.prefix.len())?.checked_add(1));
-    let rows = read.scan(&Range { to: end.or(range.to), ..range.clone() }, limit_rows)?;
-    let is_mixed = !found.is_empty() && !rows.is_empty();
-    found.extend(rows);
-    if is_mixed {
-        found.sort_by(|(one, _), (other, _)| one.cmp(other));
-        found.truncate(limit_rows);
-    }
-    Ok(found)
+/// Returns the rows that the messages in pages would have in a range of `Messages`.
+pub(super) fn scan_pages(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+    let records = pages::scan(read, &Range { table: Table::MessagePages, ..range.clone() }, limit_rows)?;
+    let row = |message: Message| {
+        let (queue, sequence, target) = message.position;
+        (rows::message(queue, sequence, target), codec::encode(&message.into_row()))
+    };
+    Ok(records.into_iter().map(Message::of_record).map(row).collect())
+}
+
+/// Like [`scan_pages`], for a range of `Visible`.
+pub(super) fn scan_index_pages(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+    let records = pages::scan(read, &Range { table: Table::VisiblePages, ..range.clone() }, limit_rows)?;
+    let key =
+        |([queue, due_ms, sequence], [target]): Record<3, [u64; 1]>| rows::visible(queue, due_ms, sequence, target);
+    Ok(records.into_iter().map(|record| (key(record), Bytes::new())).collect())
 }
 
 /// Returns the messages that a stored row holds, whatever its table.
@@ -192,7 +179,7 @@ pub(super) fn in_row(key: &Key, row: &Bytes) -> Result<Vec<MessageRow>, Error> {
 #[must_use]
 pub fn count_in_row(key: &Key, row: &Bytes) -> usize {
     match key.table {
-        Table::MessagePages => pages::records::<2, FIELDS>(key, row).map_or(0, |records| records.len()),
+        Table::MessagePages => pages::records::<2, [u64; FIELDS]>(key, row).map_or(0, |records| records.len()),
         table => usize::from(table == Table::Messages),
     }
 }

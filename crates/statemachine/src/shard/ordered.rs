@@ -8,9 +8,10 @@ use bascule_model::uid::{Sequence, Uid};
 use super::apply_context::{ShardApplyContext, stamp};
 use super::chain::{Chain, INCONSISTENT};
 use super::reply::{Effect, HeadNews, Reply};
-use super::{Error, blocked_keys, read, rows};
-use crate::codec::shard::{ChainRow, EventRow, FinalStatus, Outcome, RefRow, Stamp, UnblockKey};
+use super::{Error, blocked_keys, event_rows, read, references};
+use crate::codec::shard::{ChainRow, FinalStatus, Outcome, RefRow, Stamp, UnblockKey};
 use crate::limits::CANCEL_FOLLOWERS_LIMIT_ROWS;
+use crate::table_ids::Table;
 
 /// Adds a new event to the chain of each ordered target. Returns how many those are, and whether it waits in any.
 // INVARIANT SH-23: each member of a target's chain counts as an owner of its event, and only the head has a reference.
@@ -26,7 +27,7 @@ pub(super) fn join(
         let row = Chain::of(target, &order.key)?.push(ctx, sequence)?;
         owners += 1;
         if row.followers == 0 {
-            promote(ctx, target, row);
+            promote(ctx, target, row)?;
             continue;
         }
         waits = true;
@@ -48,14 +49,16 @@ pub(super) fn advance(
     if let Some(row) = Chain::of(target, key)?.remove(ctx, sequence)? {
         let followers = &mut ctx.count(target)?.followers;
         *followers = followers.checked_sub(1).ok_or(INCONSISTENT)?;
-        promote(ctx, target, row);
+        promote(ctx, target, row)?;
     }
     Ok(())
 }
 
-fn promote(ctx: &mut ShardApplyContext<'_, '_>, target: u64, row: ChainRow) {
-    ctx.put(rows::reference(target, row.head), &RefRow { head_since_ms: Some(ctx.meta.time_ms), ..RefRow::default() });
+fn promote(ctx: &mut ShardApplyContext<'_, '_>, target: u64, row: ChainRow) -> Result<(), Error> {
+    let head = RefRow { head_since_ms: Some(ctx.meta.time_ms), ..RefRow::default() };
+    references::add(ctx, [target, row.head], &head, false)?;
     report(ctx, target, row.head, if row.followers > 0 { HeadNews::Awaited } else { HeadNews::Ready });
+    Ok(())
 }
 
 fn report(ctx: &mut ShardApplyContext<'_, '_>, target: u64, sequence: u64, news: HeadNews) {
@@ -64,13 +67,13 @@ fn report(ctx: &mut ShardApplyContext<'_, '_>, target: u64, sequence: u64, news:
 
 /// Returns the chains of the deliveries that a checkpoint is about to cancel, because their target is gone.
 pub(super) fn cancelled_chains<'a>(
-    ctx: &ShardApplyContext<'_, '_>,
+    ctx: &mut ShardApplyContext<'_, '_>,
     outcomes: &'a [Outcome],
 ) -> Result<Vec<(&'a Outcome, Chain)>, Error> {
     let mut chains = Vec::new();
     for outcome in outcomes.iter().filter(|outcome| outcome.terminal() == FinalStatus::Cancelled) {
         if read::counts(ctx.rows(), Uid(outcome.target))?.followers > 0
-            && let Some(event) = ctx.fetch::<EventRow>(&rows::event(outcome.sequence))?
+            && let Some(event) = event_rows::get(ctx, outcome.sequence)?
             && let Some(key) = stamp(&event)?.key_for(outcome.target)
         {
             chains.push((outcome, Chain::of(outcome.target, key)?));
@@ -97,7 +100,8 @@ pub(super) fn cancel(ctx: &mut ShardApplyContext<'_, '_>, chains: &[(&Outcome, C
 /// Tells the leader, who alone knows whether an attempt is in progress. Ending the delivery here could let the next
 /// event overtake that attempt.
 pub(super) fn unblock(ctx: &mut ShardApplyContext<'_, '_>, request: &UnblockKey) -> Result<Reply, Error> {
-    if let Some((sequence, _)) = blocked_keys::find_head(ctx.rows(), request.target, request.event)? {
+    let rows = ctx.rows_with_pages_of(Table::Refs);
+    if let Some((sequence, _)) = blocked_keys::find_head(rows, request.target, request.event)? {
         report(ctx, request.target, sequence, if request.gives_up { HeadNews::GiveUp } else { HeadNews::Retry });
     }
     Ok(Reply::Noted)

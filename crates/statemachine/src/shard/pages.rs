@@ -1,7 +1,7 @@
 //! Stores the small records of neighbouring numbers in one row, a *page*.
 //!
 //! A row costs far more to write, read and delete than its bytes do, and most records come and go in order. A record's
-//! key has `K` numbers, and the last one selects its page and slot. Its value has `N` numbers.
+//! key has `K` numbers, and the last one selects its page and slot. Its value is a [`Value`].
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
@@ -18,36 +18,70 @@ use crate::table_ids::Table;
 
 /// It must never change.
 const SLOTS: u64 = u32::BITS as u64;
-/// A scan first assumes that pages have this many records, and reads further if they have fewer.
-const EXPECTED_RECORDS: usize = 8;
 
-pub(super) type Record<const K: usize, const N: usize> = ([u64; K], [u64; N]);
+pub(super) type Record<const K: usize, V> = ([u64; K], V);
 
-#[derive(Default)]
-struct Page<const N: usize> {
+/// The value of a record.
+pub(super) trait Value: Clone {
+    /// A scan first assumes that pages have this many records, and reads further if they have fewer.
+    const EXPECTED_RECORDS: usize;
+
+    /// Returns `None` unless the page has exactly `count` values of this kind.
+    fn decode(row: PageRow, count: usize) -> Option<VecDeque<Self>>;
+
+    fn encode(values: VecDeque<Self>) -> PageRow;
+}
+
+impl<const N: usize> Value for [u64; N] {
+    const EXPECTED_RECORDS: usize = 8;
+
+    fn decode(row: PageRow, count: usize) -> Option<VecDeque<Self>> {
+        let numbers = row.values.as_chunks::<8>().0;
+        let value = |nth: usize| std::array::from_fn(|at| u64::from_le_bytes(numbers[nth * N + at]));
+        (row.values.len() == count * N * 8 && row.rows.is_empty()).then(|| (0..count).map(value).collect())
+    }
+
+    fn encode(values: VecDeque<Self>) -> PageRow {
+        let values: Vec<_> = values.iter().map(|value| value.map(u64::to_le_bytes)).collect();
+        PageRow { values: values.into_flattened().into_flattened().into(), ..PageRow::default() }
+    }
+}
+
+/// An encoded row.
+impl Value for Bytes {
+    const EXPECTED_RECORDS: usize = SLOTS as usize;
+
+    fn decode(row: PageRow, count: usize) -> Option<VecDeque<Self>> {
+        (row.rows.len() == count && row.values.is_empty()).then(|| row.rows.into())
+    }
+
+    fn encode(values: VecDeque<Self>) -> PageRow {
+        PageRow { rows: values.into(), ..PageRow::default() }
+    }
+}
+
+struct Page<V> {
     used_slots: u32,
-    values: VecDeque<[u64; N]>,
+    values: VecDeque<V>,
     is_changed: bool,
 }
 
-impl<const N: usize> Page<N> {
+impl<V: Value> Page<V> {
     fn of(table: Table, row: PageRow) -> Result<Self, Error> {
+        let used_slots = row.used_slots;
         // INVARIANT SH-25: a page has one value for each used slot, and at least one.
-        if row.used_slots == 0 || row.values.len() != row.used_slots.count_ones() as usize * N * 8 {
-            return Err(Error::Inconsistent { table, invariant: "SH-25" });
-        }
-        let values = row.values.as_chunks::<8>().0.as_chunks::<N>().0.iter();
-        let values = values.map(|value| value.map(u64::from_le_bytes)).collect();
-        Ok(Self { used_slots: row.used_slots, values, is_changed: false })
+        let values = V::decode(row, used_slots.count_ones() as usize).filter(|_| used_slots != 0);
+        let values = values.ok_or(Error::Inconsistent { table, invariant: "SH-25" })?;
+        Ok(Self { used_slots, values, is_changed: false })
     }
 
     fn load(read: &dyn Read, key: &Key) -> Result<Self, Error> {
-        rows::fetch(read, key)?.map_or_else(|| Ok(Self::default()), |row| Self::of(key.table, row))
+        let empty = || Ok(Self { used_slots: 0, values: VecDeque::new(), is_changed: false });
+        rows::fetch(read, key)?.map_or_else(empty, |row| Self::of(key.table, row))
     }
 
-    fn to_row(&self) -> PageRow {
-        let values: Vec<_> = self.values.iter().map(|value| value.map(u64::to_le_bytes)).collect();
-        PageRow { used_slots: self.used_slots, values: values.into_flattened().into_flattened().into() }
+    fn encode(self) -> Bytes {
+        codec::encode(&PageRow { used_slots: self.used_slots, ..V::encode(self.values) })
     }
 
     /// Returns where the slot's value is, or else where it belongs.
@@ -56,8 +90,8 @@ impl<const N: usize> Page<N> {
         if self.used_slots >> slot & 1 == 1 { Ok(position) } else { Err(position) }
     }
 
-    fn get(&self, slot: u64) -> Option<[u64; N]> {
-        self.find(slot).ok().map(|position| self.values[position])
+    fn get(&self, slot: u64) -> Option<V> {
+        self.find(slot).ok().map(|position| self.values[position].clone())
     }
 }
 
@@ -69,39 +103,39 @@ const fn split<const K: usize>(mut numbers: [u64; K]) -> ([u64; K], u64) {
 }
 
 /// The pages of one table that an entry has used. Each is read and written once, however many of its records change.
-pub(super) struct OpenPages<const K: usize, const N: usize> {
+pub(super) struct OpenPages<const K: usize, V> {
     table: Table,
-    pages: BTreeMap<[u64; K], Page<N>>,
+    pages: BTreeMap<[u64; K], Page<V>>,
 }
 
-impl<const K: usize, const N: usize> OpenPages<K, N> {
+impl<const K: usize, V: Value> OpenPages<K, V> {
     pub(super) const fn new(table: Table) -> Self {
         Self { table, pages: BTreeMap::new() }
     }
 
-    fn open(&mut self, read: &dyn Read, page: [u64; K]) -> Result<&mut Page<N>, Error> {
+    fn open(&mut self, read: &dyn Read, page: [u64; K]) -> Result<&mut Page<V>, Error> {
         Ok(match self.pages.entry(page) {
             Entry::Occupied(open) => open.into_mut(),
             Entry::Vacant(new) => new.insert(Page::load(read, &Key::new(self.table, page.map(Part::Number)))?),
         })
     }
 
-    pub(super) fn get(&mut self, read: &dyn Read, key: [u64; K]) -> Result<Option<[u64; N]>, Error> {
+    pub(super) fn get(&mut self, read: &dyn Read, key: [u64; K]) -> Result<Option<V>, Error> {
         let (page, slot) = split(key);
         Ok(self.open(read, page)?.get(slot))
     }
 
     /// Stores a record, or deletes it if there is no value.
-    pub(super) fn set(&mut self, read: &dyn Read, key: [u64; K], value: Option<[u64; N]>) -> Result<(), Error> {
+    pub(super) fn set(&mut self, read: &dyn Read, key: [u64; K], value: Option<V>) -> Result<(), Error> {
         let (page, slot) = split(key);
-        let page = self.open(read, page)?;
+        let (page, is_used) = (self.open(read, page)?, value.is_some());
         match (page.find(slot), value) {
             (Ok(position), Some(value)) => page.values[position] = value,
             (Ok(position), None) => drop(page.values.remove(position)),
             (Err(position), Some(value)) => page.values.insert(position, value),
             (Err(_), None) => return Ok(()),
         }
-        page.used_slots = page.used_slots & !(1 << slot) | u32::from(value.is_some()) << slot;
+        page.used_slots = page.used_slots & !(1 << slot) | u32::from(is_used) << slot;
         page.is_changed = true;
         Ok(())
     }
@@ -110,34 +144,37 @@ impl<const K: usize, const N: usize> OpenPages<K, N> {
     pub(super) fn write(&mut self, overlay: &mut Overlay<'_>) {
         for (numbers, page) in std::mem::take(&mut self.pages).into_iter().filter(|(_, page)| page.is_changed) {
             let key = Key::new(self.table, numbers.map(Part::Number));
-            if page.used_slots == 0 { overlay.delete(key) } else { overlay.put(key, codec::encode(&page.to_row())) }
+            if page.used_slots == 0 { overlay.delete(key) } else { overlay.put(key, page.encode()) }
         }
     }
 }
 
 /// Returns the records in one row of a table of pages, in order.
-pub(super) fn records<const K: usize, const N: usize>(key: &Key, row: &Bytes) -> Result<Vec<Record<K, N>>, Error> {
-    let page = Page::<N>::of(key.table, codec::decode(row)?)?;
+pub(super) fn records<const K: usize, V: Value>(key: &Key, row: &Bytes) -> Result<Vec<Record<K, V>>, Error> {
+    let page = Page::<V>::of(key.table, codec::decode(row)?)?;
     let first = <[u64; K]>::try_from(Vec::from_iter(key.numbers())).ok().filter(|first| split(*first).1 == 0);
     let first = first.ok_or(Error::Inconsistent { table: key.table, invariant: "SH-25" })?;
     let slots = (0..SLOTS).filter(|slot| page.used_slots >> slot & 1 == 1);
     let keys = slots.map(|slot| std::array::from_fn(|nth| first[nth] + if nth == K - 1 { slot } else { 0 }));
-    Ok(keys.zip(page.values.iter().copied()).collect())
+    Ok(keys.zip(page.values).collect())
 }
 
 /// Returns the first `limit` records whose keys are in `range`. Its prefix must be shorter than those keys.
-pub(super) fn scan<const K: usize, const N: usize>(
+pub(super) fn scan<const K: usize, V: Value>(
     read: &dyn Read,
     range: &Range,
     limit: usize,
-) -> Result<Vec<Record<K, N>>, Error> {
+) -> Result<Vec<Record<K, V>>, Error> {
     let bounded = range.prefix.len();
-    let from = range.from.map(|from| if bounded == K - 1 { from - from % SLOTS } else { from });
-    let (pages, wanted) = (Range { from, ..range.clone() }, range.from.unwrap_or(0)..range.to.unwrap_or(u64::MAX));
-    let is_wanted = |(key, _): &Record<K, N>| key.get(bounded).is_some_and(|number| wanted.contains(number));
-    let mut limit_rows = limit.div_ceil(EXPECTED_RECORDS);
+    // The slots of the first page that lie before the range.
+    let skipped = range.from.filter(|_| bounded == K - 1).map_or(0, |from| from % SLOTS);
+    let mut pages = Range { from: range.from.map(|from| from - skipped), ..range.clone() };
+    let wanted = range.from.unwrap_or(0)..range.to.unwrap_or(u64::MAX);
+    let is_wanted = |(key, _): &Record<K, V>| key.get(bounded).is_some_and(|number| wanted.contains(number));
+    let expected = limit.saturating_add(skipped as usize * V::EXPECTED_RECORDS / SLOTS as usize);
+    let (mut limit_rows, mut found) = (expected.div_ceil(V::EXPECTED_RECORDS), Vec::new());
     loop {
-        let (rows, mut found) = (read.scan(&pages, limit_rows)?, Vec::new());
+        let rows = read.scan(&pages, limit_rows)?;
         for (key, row) in &rows {
             found.extend(records(key, row)?.into_iter().filter(is_wanted));
             if found.len() >= limit {
@@ -148,6 +185,13 @@ pub(super) fn scan<const K: usize, const N: usize>(
             found.truncate(limit);
             return Ok(found);
         }
-        limit_rows = limit_rows.saturating_mul(EXPECTED_RECORDS);
+        // A range can start behind a page only if it bounds the last number of the keys.
+        if let Some((key, _)) = rows.last().filter(|_| bounded == K - 1) {
+            pages.from = Some(rows::number(key, bounded)? + 1);
+            limit_rows = limit_rows.saturating_mul(2);
+        } else {
+            found.clear();
+            limit_rows = limit_rows.saturating_mul(V::EXPECTED_RECORDS);
+        }
     }
 }

@@ -9,7 +9,7 @@ use crate::ports::tables::Read;
 use crate::shard::archive_read::ArchivedEvent;
 use crate::shard::read::{stored_event, stored_message};
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, messages};
+use crate::shard::{Error, event_rows, messages};
 use crate::table_ids::Table;
 
 /// A row with an encrypted payload.
@@ -32,17 +32,18 @@ pub fn decode<'a>(
     key: &Key,
     row: &Bytes,
 ) -> Result<impl Iterator<Item = Result<StoredPayload, Error>> + use<'a>, Error> {
-    let (mut event, mut messages) = (None, messages::in_row(key, row)?);
+    let (mut archived_event, mut messages) = (None, messages::in_row(key, row)?);
     match key.table {
-        Table::Events => event = Some(StoredPayload::Event(stored_event(read, codec::decode(row)?)?)),
         Table::ArchiveEvents => {
             let archived = ArchivedEvent::from_row(key.numbers().last().unwrap_or_default(), codec::decode(row)?);
             let archived = archived.ok_or(Error::Inconsistent { table: key.table, invariant: "SH-14" })?;
-            event = Some(StoredPayload::Archived(archived));
+            archived_event = Some(StoredPayload::Archived(archived));
         }
         Table::DeadLetters => messages.push(codec::decode::<DeadLetterRow>(row)?.message.unwrap_or_default()),
         _ => {}
     }
     let messages = messages.into_iter().map(|row| stored_message(read, row).map(StoredPayload::Message));
-    Ok(event.map(Ok).into_iter().chain(messages))
+    let events = event_rows::in_row(key, row)?.into_iter();
+    let events = events.map(|row| stored_event(read, codec::decode(&row)?).map(StoredPayload::Event));
+    Ok(archived_event.map(Ok).into_iter().chain(events).chain(messages))
 }

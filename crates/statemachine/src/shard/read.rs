@@ -15,7 +15,7 @@ use crate::key::Range;
 use crate::limits::{EVENTS_SCAN_CHUNK_ROWS, EXPIRY_SCAN_CHUNK_ROWS};
 use crate::ports::tables::Read;
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, bodies, event_scan, messages, rows};
+use crate::shard::{Error, bodies, event_rows, event_scan, messages, references, rows, with_pages};
 use crate::table_ids::Table;
 
 /// An event at or above the watermark.
@@ -47,7 +47,7 @@ pub fn pending_events(read: &dyn Read, from: Sequence, limit_rows: usize) -> Res
     let from = from.0.max(meta(read)?.watermark);
     let range = Range { from: Some(from), ..Range::all(Table::Events, []) };
     let mut events = Vec::new();
-    for (key, bytes) in read.scan(&range, limit_rows)? {
+    for (key, bytes) in with_pages::scan(read, &range, limit_rows)? {
         let sequence = rows::number(&key, 0)?;
         let stored = stored_event(read, codec::decode(&bytes)?)?;
         let done = done(read, sequence, &stored)?;
@@ -115,7 +115,7 @@ pub fn pending_targets(
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn event(read: &dyn Read, sequence: Sequence) -> Result<Option<StoredEvent>, Error> {
-    rows::fetch(read, &rows::event(sequence.0))?.map(|row| stored_event(read, row)).transpose()
+    event_rows::read(read, sequence.0)?.map(|row| stored_event(read, row)).transpose()
 }
 
 /// Like [`event`], for many rising sequence numbers. Passes each stored event to `visit`, in order.
@@ -138,7 +138,7 @@ pub fn events(read: &dyn Read, sequences: &[u64], mut visit: impl FnMut(Sequence
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn reference(read: &dyn Read, target: Uid, sequence: Sequence) -> Result<Option<RefRow>, Error> {
-    rows::fetch(read, &rows::reference(target.0, sequence.0))
+    references::read(read, [target.0, sequence.0])
 }
 
 /// Returns up to `limit_rows` of a target's references in order, starting at sequence number `from`.
@@ -152,7 +152,7 @@ pub fn refs_of(
     limit_rows: usize,
 ) -> Result<Vec<(Sequence, RefRow)>, Error> {
     let range = Range { from: Some(from.0), ..Range::all(Table::Refs, [target.0]) };
-    let found = read.scan(&range, limit_rows)?.into_iter();
+    let found = with_pages::scan(read, &range, limit_rows)?.into_iter();
     found.map(|(key, bytes)| Ok((Sequence(rows::number(&key, 1)?), codec::decode(&bytes)?))).collect()
 }
 
@@ -162,7 +162,7 @@ pub fn refs_of(
 /// Fails if a row is unreadable or corrupt.
 pub fn referenced(read: &dyn Read, from: Uid) -> Result<Option<Uid>, Error> {
     let range = Range { from: Some(from.0), ..Range::all(Table::Refs, []) };
-    let found = read.scan(&range, 1)?;
+    let found = with_pages::scan(read, &range, 1)?;
     found.first().map(|(key, _)| rows::number(key, 0).map(Uid)).transpose()
 }
 
@@ -187,7 +187,7 @@ pub fn visible_from(
     // Start at the known lower bound, or the scan would step over all keys deleted since the last compaction.
     let from_ms = counts(read, queue)?.due_from_ms.max(from_ms);
     let range = Range { from: Some(from_ms), ..Range::all(Table::Visible, [queue.0]) };
-    let found = messages::scan(read, &range, limit_rows)?.into_iter();
+    let found = with_pages::scan(read, &range, limit_rows)?.into_iter();
     found
         .map(|(key, _)| Ok((rows::number(&key, 1)?, Sequence(rows::number(&key, 2)?), Uid(rows::number(&key, 3)?))))
         .collect()
@@ -201,7 +201,8 @@ pub fn first_due(read: &dyn Read, queue: Uid, from_ms: u64) -> Result<Option<u64
     let counts = counts(read, queue)?;
     let (table, start_ms) =
         counts.heads_from_ms.map_or((Table::Visible, counts.due_from_ms), |ms| (Table::FifoHeads, ms));
-    let found = messages::scan(read, &Range { from: Some(start_ms.max(from_ms)), ..Range::all(table, [queue.0]) }, 1)?;
+    let found =
+        with_pages::scan(read, &Range { from: Some(start_ms.max(from_ms)), ..Range::all(table, [queue.0]) }, 1)?;
     found.first().map(|(key, _)| rows::number(key, 1)).transpose()
 }
 
@@ -211,7 +212,7 @@ pub fn first_due(read: &dyn Read, queue: Uid, from_ms: u64) -> Result<Option<u64
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn first_message(read: &dyn Read, queue: Uid) -> Result<Option<StoredMessage>, Error> {
-    let found = messages::scan(read, &Range::all(Table::Messages, [queue.0]), 1)?;
+    let found = with_pages::scan(read, &Range::all(Table::Messages, [queue.0]), 1)?;
     found.first().map(|(_, bytes)| stored_message(read, codec::decode(bytes)?)).transpose()
 }
 
@@ -240,7 +241,7 @@ pub fn dead_letters(
     let mut limit = limit_rows.saturating_add(1);
     loop {
         let range = Range { from: Some(after.0.0), ..Range::all(table, [uid.0]) };
-        let rows = messages::scan(read, &range, limit)?;
+        let rows = with_pages::scan(read, &range, limit)?;
         let all = rows.len() < limit;
         found.clear();
         for (key, bytes) in rows {
@@ -280,7 +281,7 @@ pub fn stored_before(
         let mut from = first.0;
         loop {
             let chunk = Range { from: Some(from), ..Range::all(table, [uid.0]) };
-            let rows = messages::scan(read, &chunk, EXPIRY_SCAN_CHUNK_ROWS)?;
+            let rows = with_pages::scan(read, &chunk, EXPIRY_SCAN_CHUNK_ROWS)?;
             let full = rows.len() == EXPIRY_SCAN_CHUNK_ROWS;
             let mut all_old = true;
             for (key, bytes) in rows {

@@ -23,8 +23,8 @@ impl SequenceBound {
     pub fn excludes(self, key: &Key) -> bool {
         let Some((sequence, body)) = self.0 else { return false };
         let (position, next) = match key.table {
-            Table::Events | Table::Exceptions | Table::Outcomes => (0, sequence),
-            Table::Refs | Table::Messages | Table::MessagePages | Table::DeadLetters => (1, sequence),
+            Table::Events | Table::EventPages | Table::Exceptions | Table::Outcomes => (0, sequence),
+            Table::Refs | Table::RefPages | Table::Messages | Table::MessagePages | Table::DeadLetters => (1, sequence),
             Table::Visible | Table::VisiblePages | Table::FifoHeads => (2, sequence),
             Table::EventIds | Table::ChainFollowers => (3, sequence),
             Table::Bodies => (0, body),

@@ -25,7 +25,7 @@ use bascule_model::id::ClusterId;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::key::Key;
 use bascule_statemachine::level;
-use bascule_statemachine::shard::messages;
+use bascule_statemachine::shard::{event_rows, messages};
 use bascule_statemachine::table_ids::Table;
 use bascule_storage::{keys, record};
 
@@ -321,12 +321,12 @@ fn parse(plain: &Bytes) -> Option<GroupRows> {
 
 fn count(contents: &mut BackupContents, key: &Key, row: &Bytes) {
     contents.rows += 1;
+    contents.pending_events += event_rows::count_in_row(key, row) as u64;
     contents.queue_messages += messages::count_in_row(key, row) as u64;
     match key.table {
         Table::Buses => contents.event_buses += 1,
         Table::Rules => contents.rules += 1,
         Table::Queues => contents.queues += 1,
-        Table::Events => contents.pending_events += 1,
         Table::DeadLetters => contents.dead_letters += 1,
         Table::ArchiveEvents => contents.archived_events += 1,
         _ => {}

@@ -10,7 +10,6 @@ use bascule_ports::shard_observer::AppliedEntries;
 use bascule_statemachine::codec::shard::{Append, Command, Entry, Event, Kind, OrderStamp, Stamp};
 use bascule_statemachine::key::Range;
 use bascule_statemachine::overlay::{InMemory, Overlay};
-use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::reply::{Effect, Reply};
 use bascule_statemachine::shard::{self, read};
 use bascule_statemachine::table_ids::Table;
@@ -443,7 +442,7 @@ impl World {
     }
 
     fn table(&self, table: Table) -> usize {
-        self.rows.scan(&Range::all(table, []), usize::MAX).unwrap().len()
+        shard::with_pages::scan(&self.rows, &Range::all(table, []), usize::MAX).unwrap().len()
     }
 
     pub(super) fn watermark(&self) -> u64 {

@@ -37,7 +37,7 @@ pub struct BodyRow {
     pub frame: Bytes,
 }
 
-/// Row of `BodyOwners`, `MessagePages` and `VisiblePages`: the records of up to 32 neighbouring numbers.
+/// Row of a table of pages: the records of up to 32 neighbouring numbers.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PageRow {
     /// A bit for each number that has a record. The lowest is for the last number in the row's key.
@@ -46,6 +46,9 @@ pub struct PageRow {
     /// The records in order. Each is a fixed count of 64-bit little-endian numbers, which depends on the table.
     #[prost(bytes = "bytes", tag = "2")]
     pub values: Bytes,
+    /// Instead of `values`, in a table whose records are whole rows.
+    #[prost(bytes = "bytes", repeated, tag = "3")]
+    pub rows: Vec<Bytes>,
 }
 
 impl EventRow {

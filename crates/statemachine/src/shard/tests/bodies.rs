@@ -140,7 +140,7 @@ fn receiving_and_hiding_write_no_body() {
 fn an_event_gets_a_body_when_it_has_to_wait_and_its_dead_letters_share_it() {
     let mut rows = InMemory::default();
     step(&mut rows, 1, append([order(&[10], &[], &[])]));
-    assert_eq!(copies(&rows), [Table::Events]);
+    assert_eq!(copies(&rows), [Table::EventPages]);
     let pending = vec![ParkedDelivery { sequence: 1, ..ParkedDelivery::default() }];
     step(&mut rows, 1, Kind::Detach(Detach { target: 11, rule: 10, pending, why: 2, ..Detach::default() }));
     for (target, queue) in [(11, 0), (12, 0), (13, 50)] {
@@ -189,7 +189,7 @@ fn the_check_finds_each_kind_of_fault() {
     let key = |table, numbers: &[u64]| Key::new(table, numbers.iter().copied().map(Part::Number));
     let (body, count) = (key(Table::Bodies, &[0]), key(Table::BodyOwners, &[0, 0, 0]));
     let (other_count, page) =
-        (key(Table::BodyOwners, &[0, 0, 32]), PageRow { used_slots: 1, values: vec![2; 16].into() });
+        (key(Table::BodyOwners, &[0, 0, 32]), PageRow { used_slots: 1, values: vec![2; 16].into(), rows: Vec::new() });
     for (changed, row, expected) in [
         (body.clone(), None, BodyFault::Missing(body.clone())),
         (count, None, BodyFault::Miscounted(body)),

@@ -18,7 +18,7 @@ use crate::codec::shard::{
 use crate::key::Range;
 use crate::overlay::{InMemory, Overlay};
 use crate::shard::reply::{Reply, SettleResult, StoredIn};
-use crate::shard::{apply, body_check, messages, read};
+use crate::shard::{apply, body_check, read, with_pages};
 use crate::table_ids::Table;
 
 const TARGETS: [u64; 5] = [11, 12, 21, 31, 32];
@@ -260,7 +260,7 @@ fn shape(reply: &Reply) -> String {
 }
 
 fn numbers(rows: &InMemory, table: Table) -> Vec<(Vec<u64>, Bytes)> {
-    let found = messages::scan(rows, &Range::all(table, []), usize::MAX).unwrap();
+    let found = with_pages::scan(rows, &Range::all(table, []), usize::MAX).unwrap();
     found.into_iter().map(|(key, row)| (key.numbers().collect(), row)).collect()
 }
 
@@ -332,7 +332,7 @@ fn compare(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
 /// Checks SH-13, and that unmeasured queues have no size.
 fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
     for queue in [50, 51] {
-        let lying = messages::scan(rows, &Range::all(Table::Messages, [queue]), usize::MAX).unwrap();
+        let lying = with_pages::scan(rows, &Range::all(Table::Messages, [queue]), usize::MAX).unwrap();
         let bytes = lying.iter().map(|(_, row)| codec::decode::<MessageRow>(row).unwrap().counted_bytes() as u64).sum();
         let expected = naive.measured.contains(&queue).then_some((lying.len() as u64, bytes, true));
         let size = read::counts(rows, Uid(queue)).unwrap().size;

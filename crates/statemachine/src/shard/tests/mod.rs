@@ -3,6 +3,7 @@
 mod archives;
 mod bodies;
 mod dead_letters;
+mod event_pages;
 mod expiry;
 mod history;
 mod moves;

@@ -134,7 +134,7 @@ proptest! {
     ) {
         let (mut rows, mut expected) = (InMemory::default(), BTreeMap::new());
         for changes in entries {
-            let (mut overlay, mut open) = (Overlay::over(&rows), OpenPages::<2, 2>::new(Table::MessagePages));
+            let (mut overlay, mut open) = (Overlay::over(&rows), OpenPages::<2, [u64; 2]>::new(Table::MessagePages));
             for (owner, number, value) in changes {
                 // One owner's numbers are dense, so that they are also replaced and deleted.
                 let (key, value) = ([owner, if owner == 0 { number % 40 } else { number }], value.map(|it| [it, !it]));
@@ -151,7 +151,7 @@ proptest! {
         for range in [of(&[]), of(&[0]), bounded, Range { from: Some(1), ..of(&[]) }] {
             let is_wanted = |(key, _): &([u64; 2], _)| range.contains(&Key::new(range.table, key.map(Part::Number)));
             let wanted = Vec::from_iter(expected.clone().into_iter().filter(is_wanted).take(limit));
-            prop_assert_eq!(pages::scan(&rows, &range, limit).unwrap(), wanted, "{:?}", range);
+            prop_assert_eq!(pages::scan::<2, [u64; 2]>(&rows, &range, limit).unwrap(), wanted, "{:?}", range);
         }
     }
 }
@@ -203,7 +203,16 @@ fn a_malformed_page_is_an_error() {
         (&[32], 0b101, 16, false),
     ] {
         let key = Key::new(Table::VisiblePages, numbers.iter().copied().map(Part::Number));
-        let row = codec::encode(&PageRow { used_slots, values: vec![0; bytes].into() });
-        assert_eq!(pages::records::<2, 1>(&key, &row).is_ok(), is_valid, "{numbers:?} {used_slots} {bytes}");
+        let row = codec::encode(&PageRow { used_slots, values: vec![0; bytes].into(), rows: Vec::new() });
+        assert_eq!(pages::records::<2, [u64; 1]>(&key, &row).is_ok(), is_valid, "{numbers:?} {used_slots} {bytes}");
+    }
+    let key = Key::new(Table::EventPages, [Part::Number(32)]);
+    for (rows, bytes, is_of_rows, is_of_bits) in
+        [(2, 0, true, false), (0, 0, false, true), (1, 0, false, false), (3, 0, false, false), (2, 8, false, false)]
+    {
+        let page = PageRow { used_slots: 0b101, values: vec![0; bytes].into(), rows: vec![Bytes::new(); rows] };
+        let row = codec::encode(&page);
+        assert_eq!(pages::records::<1, Bytes>(&key, &row).is_ok(), is_of_rows, "{page:?}");
+        assert_eq!(pages::records::<1, [u64; 0]>(&key, &row).is_ok(), is_of_bits, "{page:?}");
     }
 }

@@ -12,7 +12,7 @@ use crate::key::Range;
 use crate::overlay::InMemory;
 use crate::ports::tables::Read as _;
 use crate::shard::reply::Reply;
-use crate::shard::{messages, put_attempts, read, rows, usage};
+use crate::shard::{put_attempts, read, rows, usage, with_pages};
 use crate::table_ids::Table;
 
 /// Takes one step, and returns whether more are needed.
@@ -23,7 +23,7 @@ fn count(rows: &mut InMemory, time_ms: u64) -> bool {
 fn assert_exact(stored: &InMemory) {
     let mut expected = BTreeMap::new();
     for table in [Table::Events, Table::Messages, Table::DeadLetters] {
-        for (key, row) in messages::scan(stored, &Range::all(table, []), usize::MAX).unwrap() {
+        for (key, row) in with_pages::scan(stored, &Range::all(table, []), usize::MAX).unwrap() {
             let (uid, bytes) = usage::owner_and_bytes(&key, &row).unwrap();
             *expected.entry(uid).or_default() += bytes as u64;
         }
