@@ -75,10 +75,8 @@ pub fn begin(
             break;
         }
     }
-    let mut from = Uid(0);
-    while let Some(uid) = read::referenced(rows, from)? {
+    for uid in read::referenced(rows)? {
         delivery_state.references_added(uid, lookup.target(uid));
-        from = Uid(uid.0 + 1);
     }
     delivery_state.repeat_retry_requests(now);
     Ok(delivery_state)

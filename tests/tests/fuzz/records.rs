@@ -81,6 +81,8 @@ fn shard_corpus() -> Vec<Vec<u8>> {
     let mut corpus: Vec<Vec<u8>> = commands.iter().map(|command| codec::encode(command).to_vec()).collect();
     corpus.push(codec::encode(&shard::Entry { time_ms: 1 << 41, only_in_term: 3, commands }).to_vec());
     corpus.push(codec::encode(&row).to_vec());
+    let page = shard::PageRow { used_slots: 0b101, rows: vec![codec::encode(&row); 2], ..Default::default() };
+    corpus.push(codec::encode(&page).to_vec());
     corpus.push(codec::encode(&message).to_vec());
     corpus.push(codec::encode(&shard::DeadLetterRow { message: Some(message), target: 12 }).to_vec());
     corpus
@@ -160,6 +162,7 @@ fn shard_records_are_read_or_refused() {
         reads::<shard::DeadLetterRow>(&input);
         reads::<shard::LaneRow>(&input);
         reads::<shard::RefRow>(&input);
+        reads::<shard::PageRow>(&input);
         reads::<shard::MetaRow>(&input);
     });
 }

@@ -381,7 +381,7 @@ fn unsettled(sim: &SimState) -> Option<String> {
         let rows = invariants::leaders_rows(sim, *group)?;
         let meta = read::meta(&*rows).unwrap();
         let lanes = read::lanes(&*rows, bascule_model::uid::Uid(0), 10).unwrap();
-        let owed = read::referenced(&*rows, bascule_model::uid::Uid(0)).unwrap();
+        let owed = read::referenced(&*rows).unwrap().pop_first();
         if meta.watermark != meta.next_sequence || owed.is_some() {
             let refs = owed.map(|target| read::refs_of(&*rows, target, Sequence(0), 9).unwrap());
             let (at, next, now) = (meta.watermark, meta.next_sequence, meta.time_ms);

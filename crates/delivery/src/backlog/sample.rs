@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use bascule_authz::target_authz::acting_account;
 use bascule_model::name::AccountId;
 use bascule_model::time::{BootMillis, Millis};
-use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_model::uid::{GroupId, Sequence};
 use bascule_ports::backlogs::{GroupBacklog, QueueBacklog};
 use bascule_statemachine::ports::query::Depth;
 use bascule_statemachine::ports::tables::Read;
@@ -82,10 +82,8 @@ pub(super) fn take(
 /// Lists all queues, and the targets that have references.
 fn holders(rows: &dyn Read, view: &View) -> Result<Vec<(AccountId, Holder)>, Error> {
     let mut holders = Vec::from_iter(view.every_queue().map(|queue| (queue.account, Holder::Queue(queue.uid))));
-    let mut from = Uid(0);
-    while let Some(target) = read::referenced(rows, from)? {
+    for target in read::referenced(rows)? {
         holders.extend(view.lane(target).map(|lane| (acting_account(view, lane), Holder::Target(target))));
-        from = Uid(target.0 + 1);
     }
     Ok(holders)
 }

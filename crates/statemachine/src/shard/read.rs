@@ -1,6 +1,6 @@
 //! Reads a shard's rows for its leader: pending events, references, messages and counts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
@@ -156,14 +156,24 @@ pub fn refs_of(
     found.map(|(key, bytes)| Ok((Sequence(rows::number(&key, 1)?), codec::decode(&bytes)?))).collect()
 }
 
-/// Returns the lowest target uid, starting at `from`, that has a reference.
+/// Returns the targets that have a reference.
 ///
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
-pub fn referenced(read: &dyn Read, from: Uid) -> Result<Option<Uid>, Error> {
-    let range = Range { from: Some(from.0), ..Range::all(Table::Refs, []) };
-    let found = with_pages::scan(read, &range, 1)?;
-    found.first().map(|(key, _)| rows::number(key, 0).map(Uid)).transpose()
+pub fn referenced(read: &dyn Read) -> Result<BTreeSet<Uid>, Error> {
+    let mut targets = BTreeSet::new();
+    // Each table is read by itself. A scan of both would step over the deleted keys of one table again for each target
+    // that is only in the other.
+    for table in [Table::Refs, Table::RefPages] {
+        let mut from = Some(0);
+        while from.is_some() {
+            let Some((key, _)) = read.scan(&Range { from, ..Range::all(table, []) }, 1)?.pop() else { break };
+            let target = rows::number(&key, 0)?;
+            targets.insert(Uid(target));
+            from = target.checked_add(1);
+        }
+    }
+    Ok(targets)
 }
 
 /// Returns up to `limit_rows` of a queue's messages with their due times, earliest first.

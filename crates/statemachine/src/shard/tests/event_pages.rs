@@ -1,5 +1,7 @@
 //! Tests events and references in pages against the same ones in rows.
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -11,7 +13,9 @@ use crate::codec::frame::counted_bytes;
 use crate::codec::shard::{
     Attach, Checkpoint, CountUsage, DeadLetter, Detach, DetachReason, Event, FinalStatus, Kind, Outcome, ParkedDelivery,
 };
+use crate::key::{Key, Range};
 use crate::overlay::InMemory;
+use crate::ports::tables::{Read, TableError};
 use crate::shard::stored::StoredEvent;
 use crate::shard::{body_check, event_rows, payload_rows, read, usage};
 use crate::table_ids::Table;
@@ -76,6 +80,44 @@ fn a_backlog_takes_few_rows_and_leaves_none() {
     }
 }
 
+/// Counts the keys that scans step over because they were deleted since `earlier`, as on disk before a compaction.
+struct Uncompacted {
+    earlier: InMemory,
+    rows: InMemory,
+    steps: AtomicUsize,
+}
+
+impl Read for Uncompacted {
+    fn get(&self, key: &Key) -> Result<Option<Bytes>, TableError> {
+        self.rows.get(key)
+    }
+
+    fn scan(&self, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, TableError> {
+        let found = self.rows.scan(range, limit_rows)?;
+        let last = found.last().filter(|_| found.len() == limit_rows).map(|(key, _)| key);
+        let is_passed = |key: &Key| last.is_none_or(|last| key < last) && self.rows.get(key).unwrap().is_none();
+        let steps = self.earlier.scan(range, usize::MAX)?.iter().filter(|(key, _)| is_passed(key)).count();
+        self.steps.fetch_add(steps, Ordering::Relaxed);
+        Ok(found)
+    }
+}
+
+#[test]
+fn listing_targets_steps_over_a_drained_backlog_once() {
+    // References with attempts are rows, and the others are in pages.
+    for (attempts_of_waiting, attempts_of_drained, deleted_keys) in [(0, 1, 63), (1, 0, 2)] {
+        let mut commands = vec![append(vec![order(Frame::Small); 63]), detach(99, 1..64, attempts_of_drained, false)];
+        commands.extend((20..30).map(|target| detach(target, 1..2, attempts_of_waiting, false)));
+        let (mut earlier, mut rows) = (InMemory::default(), InMemory::default());
+        run(&mut earlier, 1, &entry(1, commands.clone()));
+        run(&mut rows, 1, &entry(1, commands));
+        run(&mut rows, 1, &entry(2, [checkpoint(64, 99, 1..64)]));
+        let tables = Uncompacted { earlier, rows, steps: AtomicUsize::new(0) };
+        assert_eq!(read::referenced(&tables).unwrap(), (20..30).map(Uid).collect());
+        assert_eq!(tables.steps.into_inner(), deleted_keys);
+    }
+}
+
 /// A choice of command, a count, and a number that selects the rest.
 type Step = (u8, u64, u64);
 
@@ -109,12 +151,13 @@ fn observed(rows: &InMemory, (from, limit): (u64, usize)) -> String {
     let single = read::event(rows, Sequence(from)).unwrap().as_ref().map(summary);
     let references = TARGETS.map(Uid).map(|target| {
         let listed = read::refs_of(rows, target, Sequence(from), limit).unwrap();
-        (listed, read::reference(rows, target, Sequence(from)).unwrap(), read::referenced(rows, target).unwrap())
+        (listed, read::reference(rows, target, Sequence(from)).unwrap())
     });
     let in_rows: usize = rows.rows().map(|(key, row)| event_rows::count_in_row(key, row)).sum();
     let payloads = rows.rows().flat_map(|(key, row)| payload_rows::decode(rows, key, row).unwrap());
     let sizes = (in_rows, payloads.filter(Result::is_ok).count(), usage::stored_bytes(rows).unwrap());
-    format!("{pending:?} {events:?} {single:?} {references:?} {sizes:?}")
+    let targets = read::referenced(rows).unwrap();
+    format!("{pending:?} {events:?} {single:?} {references:?} {targets:?} {sizes:?}")
 }
 
 proptest! {
