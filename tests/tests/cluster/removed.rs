@@ -124,8 +124,9 @@ async fn certificate_of_a_removed_node_is_rejected() -> Outcome {
     // The removed daemon keeps running and reconnecting, as a stolen machine would.
     for (number, mut stream) in open {
         ensure!(is_cut(&mut stream).await, "node {number} holds an open connection");
+        // The calls use another connection. One that is sent while the node closes it has no known outcome.
         let told = wait::until("a call is refused", WAIT_TIMEOUT, async || {
-            Ok(calls.read_index(NodeId(number), ReadIndexRequest {}).await.err())
+            Ok(calls.read_index(NodeId(number), ReadIndexRequest {}).await.err().filter(PeerError::had_no_effect))
         });
         let told = told.await?;
         ensure!(matches!(told, PeerError::Removed { .. } | PeerError::Unreachable { .. }), "node {number}: {told}");
