@@ -31,6 +31,7 @@ pub mod cluster;
 mod faults;
 mod greed;
 mod keys;
+mod machine;
 mod page;
 pub mod programs;
 mod record;

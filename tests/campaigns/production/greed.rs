@@ -55,6 +55,7 @@ use serde_json::json;
 use self::resources::Rules;
 use super::PATIENCE;
 use super::cluster::Login;
+use super::machine::MachineProbe;
 use super::record::Turn;
 use super::workloads::ACCOUNTS;
 use super::world::World;
@@ -165,11 +166,11 @@ async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outco
     say(&format!("a greedy account takes: {takes}"));
     let separate = || wait::let_pass(Duration::from_secs(3), "the campaign's own look-ups must not count for a turn");
     separate().await;
-    let began_ms = now_ms();
+    let (began_ms, probe) = (now_ms(), MachineProbe::start());
     work.await?;
-    let during_ms = began_ms..now_ms();
+    let (during_ms, machine) = (began_ms..now_ms(), probe.stop().await?);
     separate().await;
-    Ok(Turn { takes, during_ms })
+    Ok(Turn { takes, during_ms, machine })
 }
 
 /// Calls `step` with 0, 1 and so on for one turn, at most once in each `interval`.

@@ -91,11 +91,15 @@ impl Page<'_> {
                     });
             let _ = writeln!(text, "| {} | {} |", record.name, cells.join(" | "));
         }
-        text += &format!("\n{}", header("one account takes | p50 of the others, ms | p99 | maximum"));
+        text += &format!(
+            "\n{}",
+            header("one account takes | p50 of the others, ms | p99 | maximum | p99 without stalls | the machine")
+        );
         for turn in &self.run.turns {
-            let ms = |percent| verdict::percentile_ms(&self.verdict.figures, turn, percent).map(|ms| ms.to_string());
-            let cells = [50, 99, 100].map(|percent| ms(percent).unwrap_or_default());
-            let _ = writeln!(text, "| {} | {} |", turn.takes, cells.join(" | "));
+            let ms = |percent| verdict::percentile_ms(&self.verdict.figures, turn, percent);
+            let cells = [ms(50), ms(99), ms(100), verdict::p99_without_stalls_ms(&self.verdict.figures, turn)]
+                .map(|ms| ms.map(|ms| ms.to_string()).unwrap_or_default());
+            let _ = writeln!(text, "| {} | {} | {} |", turn.takes, cells.join(" | "), turn.machine);
         }
         text
     }

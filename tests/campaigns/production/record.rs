@@ -3,6 +3,8 @@
 use bascule_tests::ledger::{Counts, ReceivedEvent};
 use bascule_tests::producers::SentEvent;
 
+use super::machine::MachineLoad;
+
 /// A whole run.
 #[derive(Debug, Default)]
 pub struct Run {
@@ -25,6 +27,8 @@ pub struct Turn {
     pub takes: &'static str,
     /// When.
     pub during_ms: std::ops::Range<u64>,
+    /// How the machine behaved meanwhile.
+    pub machine: MachineLoad,
 }
 
 /// The events of one workload.

@@ -5,6 +5,7 @@
 //! Never: I/O, a clock, or a pass for a workload that was not measured.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bascule_tests::ledger::{Ledger, LedgerReport, PutStatus};
 use bascule_tests::producers::SentEvent;
@@ -102,7 +103,10 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
     for turn in &run.turns {
         let wrong = match p99(turn) {
             Some(ms) if ms <= 2 * calm_ms => continue,
-            Some(ms) => format!("the p99 of the others rose from {calm_ms} to {ms} ms"),
+            Some(ms) => {
+                let rest = p99_without_stalls_ms(&verdict.figures, turn).map(|ms| format!(" ({ms} without stalls)"));
+                format!("the p99 of the others rose from {calm_ms} to {ms} ms{}", rest.unwrap_or_default())
+            }
             None => "no event of the others was measured".to_owned(),
         };
         verdict.findings.push(format!("while one account took {}, {wrong}", turn.takes));
@@ -122,8 +126,21 @@ fn baseline_ms(mut turns: Vec<Option<u64>>) -> u64 {
 /// A percentile of the time from put to arrival, over all events that were put during a turn. The runs of
 /// schedules are left out: they wait for the Scheduler's next tick, which would decide the p99 by chance.
 pub fn percentile_ms(figures: &[Figures], turn: &Turn, percent: usize) -> Option<u64> {
+    percentile_without(figures, turn, percent, &[])
+}
+
+/// The p99 after the machine's stalls are subtracted from the time of each event that met them.
+pub fn p99_without_stalls_ms(figures: &[Figures], turn: &Turn) -> Option<u64> {
+    percentile_without(figures, turn, 99, &turn.machine.stalls_ms)
+}
+
+fn percentile_without(figures: &[Figures], turn: &Turn, percent: usize, stalls_ms: &[Range<u64>]) -> Option<u64> {
     let all = figures.iter().filter(|it| it.is_put).flat_map(|figures| figures.delays.values().flatten());
-    let mut delays: Vec<u64> = all.filter(|(_, put_ms)| turn.during_ms.contains(put_ms)).map(|(ms, _)| *ms).collect();
+    let rest = |&(ms, put_ms): &(u64, u64)| {
+        let overlaps = stalls_ms.iter().map(|it| it.end.min(put_ms + ms).saturating_sub(it.start.max(put_ms)));
+        ms.saturating_sub(overlaps.sum())
+    };
+    let mut delays: Vec<u64> = all.filter(|(_, put_ms)| turn.during_ms.contains(put_ms)).map(rest).collect();
     delays.sort_unstable();
     delays.get((delays.len() * percent).div_ceil(100).checked_sub(1)?).copied()
 }

@@ -3,6 +3,7 @@
 use bascule_tests::ledger::{Counts, Put, ReceivedEvent};
 
 use super::*;
+use crate::production::machine::MachineLoad;
 use crate::production::workloads::GOOD;
 
 /// Event N is put at N seconds, and the run begins at 5. Each fault lasts 40 s and clears 5 s later.
@@ -145,9 +146,23 @@ fn a_greedy_account_may_at_most_double_the_p99_of_the_others() {
         let measured = lane.sent.iter().zip(&mut lane.arrivals).filter(|(sent, _)| sent.began_ms >= run.began_ms);
         for ((sent, arrival), took_ms) in measured.zip([100, 100 * factor]) {
             arrival.at_ms = sent.began_ms + took_ms;
-            run.turns.push(Turn { takes: "something", during_ms: sent.began_ms..sent.began_ms + 1 });
+            let during_ms = sent.began_ms..sent.began_ms + 1;
+            run.turns.push(Turn { takes: "something", during_ms, machine: MachineLoad::default() });
         }
         check(&run, true, expected);
+    }
+}
+
+#[test]
+fn a_stall_of_the_machine_is_reported_and_excuses_nothing() {
+    for (stall_ms, rest) in [(24_900..25_000, 300), (24_900..25_400, 0), (25_200..25_400, 200), (25_100..25_150, 250)] {
+        let mut run = passing_run();
+        run.lanes[0].arrivals[25].at_ms += 300;
+        for during_ms in [10_000..20_000, 20_000..30_000] {
+            let machine = MachineLoad { stalls_ms: vec![stall_ms.clone()], ..MachineLoad::default() };
+            run.turns.push(Turn { takes: "something", during_ms, machine });
+        }
+        check(&run, true, Some(&format!("from 0 to 300 ms ({rest} without stalls)")));
     }
 }
 
