@@ -180,7 +180,7 @@ catalogue! {
     /// The caller cancelled the call, which may or may not have taken effect. Clients do not retry it. If you still
     /// need the call, proceed as for `OUTCOME_UNKNOWN`.
     Cancelled "CANCELLED" Cancelled "InternalException" Never;
-    /// The call hit a bug in Bascule. Search the node's log for the request id to find the cause.
+    /// The call hit a bug in Bascule. The node's log has an error with the cause.
     Internal "INTERNAL" Internal "InternalException" Never;
 }
 
