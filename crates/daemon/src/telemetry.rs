@@ -6,7 +6,6 @@
 
 pub mod export;
 pub mod groups;
-pub mod line;
 pub mod metrics;
 
 use std::io::IsTerminal;
@@ -14,22 +13,26 @@ use std::panic::PanicHookInfo;
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::Clock;
-use bascule_telemetry::log_output::LogOutput;
+use bascule_telemetry::log_line::LineFormatter;
+use bascule_telemetry::log_output::{self, LogOutput};
+use bascule_telemetry::log_repeats::{LOG_REPEATS_PERIOD_MS, RepeatLimit};
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::filter::Targets;
+use tracing_subscriber::filter::{FilterExt, Targets};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
 use crate::config::settings::{LogFormat, LoggingConfig};
 use crate::limits::PANIC_LIMIT_CHARS;
-use line::LineFormatter;
+
+static REPEATS: OnceLock<RepeatLimit> = OnceLock::new();
 
 /// A handle for changing the log level at run time.
 #[derive(Clone)]
 pub struct LogLevelHandle {
     handle: reload::Handle<Targets, Registry>,
+    repeats: RepeatLimit,
 }
 
 impl LogLevelHandle {
@@ -37,6 +40,7 @@ impl LogLevelHandle {
     pub fn set(&self, level: Level) {
         // Fails only if the subscriber has been dropped.
         let _ = self.handle.reload(filter(level));
+        self.repeats.set_level(level);
     }
 }
 
@@ -49,13 +53,32 @@ pub fn start(log: LoggingConfig, clock: Arc<dyn Clock>, node: u64, zone: &str) -
         LogFormat::Auto => !std::io::stderr().is_terminal(),
     };
     let (filter, handle) = reload::Layer::new(filter(log.level));
+    let repeats = REPEATS.get_or_init(|| RepeatLimit::new(Arc::clone(&clock))).clone();
+    repeats.set_level(log.level);
     let lines = LineFormatter::new(Arc::clone(&clock), json, node, zone);
     let layer = fmt::layer().event_format(lines).with_writer(|| LogOutput);
-    let layer = Layer::<Registry>::and_then(layer, export::ExportLayer(clock)).with_filter(filter);
+    let layer = Layer::<Registry>::and_then(layer, export::ExportLayer(clock)).with_filter(filter.and(repeats.clone()));
     // Only tests initialize logging twice; the first subscriber stays active.
     let _ = tracing_subscriber::registry().with(layer).try_init();
     std::panic::set_hook(Box::new(panicked));
-    LogLevelHandle { handle }
+    LogLevelHandle { handle, repeats }
+}
+
+/// Logs how many lines are missing from the log, and why. Call it regularly.
+pub fn report_missing_lines() {
+    report_lines_missing_for(LOG_REPEATS_PERIOD_MS);
+}
+
+/// The same, including the most recent lines. Call it before the process exits.
+pub fn report_last_missing_lines() {
+    report_lines_missing_for(0);
+}
+
+fn report_lines_missing_for(age_ms: u64) {
+    log_output::report_dropped();
+    if let Some(repeats) = REPEATS.get() {
+        repeats.report(age_ms);
+    }
 }
 
 /// Applies `level` to Bascule's crates only. At verbose levels, other libraries log headers and frames that contain

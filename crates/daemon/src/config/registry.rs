@@ -404,7 +404,9 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("log.level", OneOf(&["error", "warn", "info", "debug", "trace"]), Value("info"))
         .applies(Reload)
-        .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors."),
+        .about("The log level of Bascule's own messages. Third-party libraries log only warnings and errors. \
+                At `info` and `warn`, each kind of message is logged or exported at most 200 times in 10 seconds. \
+                A warning counts the rest. Errors, log targets and delivery logs have no such limit."),
     ConfigKey::new("log.format", OneOf(&["auto", "json", "text"]), Value("auto"))
         .about("The log format. `auto` selects text if stderr is a terminal and JSON otherwise."),
     ConfigKey::new("otlp.endpoint", Text, Unset).about(

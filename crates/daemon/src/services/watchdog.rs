@@ -133,7 +133,7 @@ impl Watchdog {
                 log_change(hang.as_ref());
                 logged = hang;
             }
-            log_output::report_dropped();
+            crate::telemetry::report_missing_lines();
         }
     }
 

@@ -100,7 +100,9 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
     tracing::info!(version, data = %options.folder.path().display(), "starting");
     options.injected_fault.warn();
     options.restored.iter().copied().for_each(file_copies::log_restored);
-    match run_with_restarts(options, &air, &levels) {
+    let ended = run_with_restarts(options, &air, &levels);
+    telemetry::report_last_missing_lines();
+    match ended {
         Ok(signal) => {
             tracing::info!("stopped by {signal}; shutdown complete");
             Ok(())

@@ -7,7 +7,9 @@
 mod access;
 pub mod delivery_log;
 mod handlers;
+pub mod log_line;
 pub mod log_output;
+pub mod log_repeats;
 pub mod metrics;
 pub mod otlp;
 pub mod process_metrics;

@@ -82,9 +82,11 @@ fn key(name: &str) -> String {
 
 /// The message and fields of an event, redacted.
 #[derive(Default)]
-pub(super) struct LogFields {
-    pub(super) message: String,
-    pub(super) others: Vec<(&'static str, Value)>,
+pub struct LogFields {
+    /// The message.
+    pub message: String,
+    /// The other fields, with their names.
+    pub others: Vec<(&'static str, Value)>,
 }
 
 impl LogFields {
