@@ -27,6 +27,7 @@ mod regions;
 mod services;
 mod session_streams;
 mod sessions;
+mod shutdown;
 mod updates;
 mod warnings;
 mod wire;

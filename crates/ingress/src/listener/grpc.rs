@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use opentelemetry::metrics::Meter;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{mpsc, oneshot, watch};
@@ -113,14 +113,15 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
             let (server, mut routes, alive, retired, mut stop) =
                 (server.clone(), routes.clone(), alive.clone(), drain.triggered(), stopping.clone());
             routes.open_calls = secured.open_calls();
+            let (incoming, taken) = single_connection(secured, gone);
             let parting = async move {
+                // After this signal, tonic would drop a connection that it has not taken yet, without a GOAWAY.
+                let _ = taken.await;
                 tokio::select! {
                     () = retired => {}
                     _ = stop.wait_for(|stop| *stop) => {}
                 }
             };
-            let end = stream::once(gone).filter_map(|_| ready(None));
-            let incoming = stream::iter([Ok::<_, io::Error>(secured)]).chain(end);
             Box::pin(async move {
                 if let Err(error) = server.serve_with_incoming_shutdown(routes, incoming, parting).await {
                     tracing::warn!(%error, "failed to serve a client connection");
@@ -151,6 +152,20 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
         () = connections.watch(Some(&*tls)) => {}
     }
     Ok(())
+}
+
+/// Returns a stream that yields the connection and ends when it has closed, and a receiver that resolves once the
+/// connection has been taken from that stream.
+fn single_connection(
+    connection: ClientTlsConnection,
+    gone: ClosedReceiver,
+) -> (impl Stream<Item = io::Result<ClientTlsConnection>>, oneshot::Receiver<Infallible>) {
+    let (waiting, taken) = oneshot::channel();
+    let first = stream::once(async move {
+        drop(waiting);
+        Ok(connection)
+    });
+    (first.chain(stream::once(gone).filter_map(|_| ready(None))), taken)
 }
 
 /// Keeps the standard health service up to date. Never returns.
@@ -206,12 +221,8 @@ impl ClientAcceptor {
     }
 
     async fn connection(self: Arc<Self>, tcp: TcpStream, from: IpAddr, slot: ClientSlot) {
-        let mut stop = self.stop.clone();
-        let handshake = tokio::select! {
-            result = self.tls.accept(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)) => result,
-            _ = stop.wait_for(|stop| *stop) => return,
-        };
-        match handshake {
+        // A shutdown waits for this. The client finishes its handshake first, and may already have sent a call.
+        match self.tls.accept(tcp, Duration::from_millis(HANDSHAKE_LIMIT_MS)).await {
             Ok((stream, peer)) => {
                 let owner = self.auditor.owner_of(&peer);
                 self.expiring_certs.observe_client(&peer, owner);
