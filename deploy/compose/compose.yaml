@@ -3,7 +3,7 @@ name: bascule
 
 services:
   bascule:
-    image: ${BASCULE_IMAGE:-localhost/bascule:0.4.0}
+    image: ${BASCULE_IMAGE:-localhost/bascule:0.5.0}
     # `init` refuses to run if any key exists, so a lost data volume stops the node instead of starting an empty one.
     entrypoint:
       - /bin/sh

@@ -32,6 +32,8 @@ impl Release {
     pub const V0_2: Self = Self { commit: "29cd0f7", level: 1 };
     /// Version 0.3.0.
     pub const V0_3: Self = Self { commit: "680f79c", level: 2 };
+    /// Version 0.4.0.
+    pub const V0_4: Self = Self { commit: "32a2ac2", level: 3 };
 }
 
 /// The programs of one release.

@@ -7,11 +7,9 @@
 mod tidy {
     mod actions;
     mod ambient;
-    mod crate_sizes;
     mod daemon_layers;
     mod dependencies;
     mod leftovers;
-    mod lengths;
     mod levels;
     mod libraries;
     mod log_fields;

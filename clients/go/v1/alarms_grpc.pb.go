@@ -44,27 +44,21 @@ const (
 // While a node does not answer, its counts are missing, and the alarm has a note. The alarm can then enter `ALARM` but
 // cannot leave it. An alarm with a band has `INSUFFICIENT_DATA`, unless it is in `ALARM`. Alarms do not notice the
 // counts that a crashed node has lost.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type AlarmsClient interface {
 	// Creates an alarm, which is evaluated at once on periods that have already passed. Also needs
 	// `bascule:GetMetricData` on the alarm's rule, bus or queue, or on `*` for the whole account.
 	//
 	// The evaluated periods and the history of a band must together fit into 14 days if a period is whole hours, into 3
 	// hours if it is whole minutes, and otherwise into 15 minutes.
-	//
-	// An alarm's event holds its name and description, so a `Deny` of `events:PutEvents` on the default bus refuses the
-	// call.
 	CreateAlarm(ctx context.Context, in *CreateAlarmRequest, opts ...grpc.CallOption) (*CreateAlarmResponse, error)
 	// Returns an alarm and its state.
 	DescribeAlarm(ctx context.Context, in *DescribeAlarmRequest, opts ...grpc.CallOption) (*DescribeAlarmResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The alarm keeps its state until the next
 	// evaluation, about a second later. Also needs `bascule:GetMetricData`, as for `CreateAlarm`.
-	//
-	// A `Deny` of `events:PutEvents` on the default bus refuses the call, as for `CreateAlarm`. A `Deny` of
-	// `bascule:GetMetricData` on what the alarm watches also refuses the call.
 	UpdateAlarm(ctx context.Context, in *UpdateAlarmRequest, opts ...grpc.CallOption) (*UpdateAlarmResponse, error)
 	// Deletes an alarm. This causes no event, and drops the events that still wait for the default bus.
-	//
-	// A `Deny` of `bascule:GetMetricData` on what the alarm watches refuses the call.
 	DeleteAlarm(ctx context.Context, in *DeleteAlarmRequest, opts ...grpc.CallOption) (*DeleteAlarmResponse, error)
 	// Lists the alarms and their states in order of name.
 	ListAlarms(ctx context.Context, in *ListAlarmsRequest, opts ...grpc.CallOption) (*ListAlarmsResponse, error)
@@ -144,27 +138,21 @@ func (c *alarmsClient) ListAlarms(ctx context.Context, in *ListAlarmsRequest, op
 // While a node does not answer, its counts are missing, and the alarm has a note. The alarm can then enter `ALARM` but
 // cannot leave it. An alarm with a band has `INSUFFICIENT_DATA`, unless it is in `ALARM`. Alarms do not notice the
 // counts that a crashed node has lost.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type AlarmsServer interface {
 	// Creates an alarm, which is evaluated at once on periods that have already passed. Also needs
 	// `bascule:GetMetricData` on the alarm's rule, bus or queue, or on `*` for the whole account.
 	//
 	// The evaluated periods and the history of a band must together fit into 14 days if a period is whole hours, into 3
 	// hours if it is whole minutes, and otherwise into 15 minutes.
-	//
-	// An alarm's event holds its name and description, so a `Deny` of `events:PutEvents` on the default bus refuses the
-	// call.
 	CreateAlarm(context.Context, *CreateAlarmRequest) (*CreateAlarmResponse, error)
 	// Returns an alarm and its state.
 	DescribeAlarm(context.Context, *DescribeAlarmRequest) (*DescribeAlarmResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The alarm keeps its state until the next
 	// evaluation, about a second later. Also needs `bascule:GetMetricData`, as for `CreateAlarm`.
-	//
-	// A `Deny` of `events:PutEvents` on the default bus refuses the call, as for `CreateAlarm`. A `Deny` of
-	// `bascule:GetMetricData` on what the alarm watches also refuses the call.
 	UpdateAlarm(context.Context, *UpdateAlarmRequest) (*UpdateAlarmResponse, error)
 	// Deletes an alarm. This causes no event, and drops the events that still wait for the default bus.
-	//
-	// A `Deny` of `bascule:GetMetricData` on what the alarm watches refuses the call.
 	DeleteAlarm(context.Context, *DeleteAlarmRequest) (*DeleteAlarmResponse, error)
 	// Lists the alarms and their states in order of name.
 	ListAlarms(context.Context, *ListAlarmsRequest) (*ListAlarmsResponse, error)

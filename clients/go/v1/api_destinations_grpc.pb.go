@@ -39,31 +39,25 @@ const (
 //
 // Bascule honors `Retry-After` up to one hour. A negative `Retry-After` makes the event a dead letter. The statuses 401
 // and 407 renew an OAuth token. A private address that the node does not allow fails with `NO_PERMISSIONS`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ApiDestinationsClient interface {
 	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist.
 	// The endpoint's address is checked at each delivery, not here.
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	// destination.
 	CreateApiDestination(ctx context.Context, in *CreateApiDestinationRequest, opts ...grpc.CallOption) (*CreateApiDestinationResponse, error)
 	// Returns a destination.
 	DescribeApiDestination(ctx context.Context, in *DescribeApiDestinationRequest, opts ...grpc.CallOption) (*DescribeApiDestinationResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//
-	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
-	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
-	//     the caller may change the sender's own setting.
 	//   - The call also needs `events:CreateApiDestination` on the connection.
 	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
 	//     destination.
 	UpdateApiDestination(ctx context.Context, in *UpdateApiDestinationRequest, opts ...grpc.CallOption) (*UpdateApiDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
-	//
-	// A `Deny` of `events:CreateApiDestination` on the connection refuses the call.
 	DeleteApiDestination(ctx context.Context, in *DeleteApiDestinationRequest, opts ...grpc.CallOption) (*DeleteApiDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListApiDestinations(ctx context.Context, in *ListApiDestinationsRequest, opts ...grpc.CallOption) (*ListApiDestinationsResponse, error)
@@ -138,31 +132,25 @@ func (c *apiDestinationsClient) ListApiDestinations(ctx context.Context, in *Lis
 //
 // Bascule honors `Retry-After` up to one hour. A negative `Retry-After` makes the event a dead letter. The statuses 401
 // and 407 renew an OAuth token. A private address that the node does not allow fails with `NO_PERMISSIONS`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ApiDestinationsServer interface {
 	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist.
 	// The endpoint's address is checked at each delivery, not here.
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	// destination.
 	CreateApiDestination(context.Context, *CreateApiDestinationRequest) (*CreateApiDestinationResponse, error)
 	// Returns a destination.
 	DescribeApiDestination(context.Context, *DescribeApiDestinationRequest) (*DescribeApiDestinationResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//
-	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
-	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
-	//     the caller may change the sender's own setting.
 	//   - The call also needs `events:CreateApiDestination` on the connection.
 	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
 	//     destination.
 	UpdateApiDestination(context.Context, *UpdateApiDestinationRequest) (*UpdateApiDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
-	//
-	// A `Deny` of `events:CreateApiDestination` on the connection refuses the call.
 	DeleteApiDestination(context.Context, *DeleteApiDestinationRequest) (*DeleteApiDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListApiDestinations(context.Context, *ListApiDestinationsRequest) (*ListApiDestinationsResponse, error)

@@ -40,6 +40,8 @@ const (
 //
 // Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial
 // result.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ArchivesClient interface {
 	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs `events:CreateArchive`
 	// on both the archive and the bus.
@@ -50,8 +52,7 @@ type ArchivesClient interface {
 	// before the archive.
 	//
 	// Also needs `kms:Decrypt` on the bus's customer-managed key. A size limit that refuses puts can stop the bus, so
-	// such a limit also needs `events:UpdateEventBus` on the bus. A `Deny` of `bascule:TailEvents` on the bus refuses the
-	// call.
+	// such a limit also needs `events:UpdateEventBus` on the bus.
 	CreateArchive(ctx context.Context, in *CreateArchiveRequest, opts ...grpc.CallOption) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
 	//
@@ -63,15 +64,9 @@ type ArchivesClient interface {
 	// will have a size limit that refuses puts, it also needs `events:UpdateEventBus` on the bus, unless the call only
 	// sets the description.
 	//
-	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	// - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	// - A `Deny` of `bascule:TailEvents` on the bus refuses the call.
-	// - A caller who is denied `bascule:ReadArchive` cannot allow that action in the archive's policy.
+	// With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
 	UpdateArchive(ctx context.Context, in *UpdateArchiveRequest, opts ...grpc.CallOption) (*UpdateArchiveResponse, error)
 	// Deletes an archive and all its events.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `events:CreateArchive` on the bus refuses the call.
 	DeleteArchive(ctx context.Context, in *DeleteArchiveRequest, opts ...grpc.CallOption) (*DeleteArchiveResponse, error)
 	// Lists the account's archives in order of name.
 	ListArchives(ctx context.Context, in *ListArchivesRequest, opts ...grpc.CallOption) (*ListArchivesResponse, error)
@@ -163,6 +158,8 @@ func (c *archivesClient) ReadArchive(ctx context.Context, in *ReadArchiveRequest
 //
 // Counting and reading need a leader in every shard group. Otherwise they fail with NO_LEADER, and return no partial
 // result.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ArchivesServer interface {
 	// Creates an archive, which keeps the events that reach its bus from then on. The caller needs `events:CreateArchive`
 	// on both the archive and the bus.
@@ -173,8 +170,7 @@ type ArchivesServer interface {
 	// before the archive.
 	//
 	// Also needs `kms:Decrypt` on the bus's customer-managed key. A size limit that refuses puts can stop the bus, so
-	// such a limit also needs `events:UpdateEventBus` on the bus. A `Deny` of `bascule:TailEvents` on the bus refuses the
-	// call.
+	// such a limit also needs `events:UpdateEventBus` on the bus.
 	CreateArchive(context.Context, *CreateArchiveRequest) (*CreateArchiveResponse, error)
 	// Returns an archive with its exact count and size.
 	//
@@ -186,15 +182,9 @@ type ArchivesServer interface {
 	// will have a size limit that refuses puts, it also needs `events:UpdateEventBus` on the bus, unless the call only
 	// sets the description.
 	//
-	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	// - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	// - A `Deny` of `bascule:TailEvents` on the bus refuses the call.
-	// - A caller who is denied `bascule:ReadArchive` cannot allow that action in the archive's policy.
+	// With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
 	UpdateArchive(context.Context, *UpdateArchiveRequest) (*UpdateArchiveResponse, error)
 	// Deletes an archive and all its events.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `events:CreateArchive` on the bus refuses the call.
 	DeleteArchive(context.Context, *DeleteArchiveRequest) (*DeleteArchiveResponse, error)
 	// Lists the account's archives in order of name.
 	ListArchives(context.Context, *ListArchivesRequest) (*ListArchivesResponse, error)

@@ -39,23 +39,10 @@ const (
 // the connection would trust another CA or server name, send credentials elsewhere, use the node's AWS credentials, or
 // have a more permissive policy.
 //
-// A caller who is denied `bascule:UseConnection` on a connection, or `kms:Decrypt` on its key, cannot change the
-// connection's settings. That caller also cannot create, change or delete its destinations, or use a target that has
-// the connection.
-//
-// If the connection's own policy denies everyone, you can still replace its secrets and its policy, and delete its
-// destinations. No statement of that policy prevents a change of only the policy.
-//
-// These denies also apply at delivery, to every kind of target. A deny on the connection applies to the service or the
-// role, and a deny on the key applies to the role. Events wait while a deny applies.
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ConnectionsClient interface {
 	// Creates a connection and encrypts its secrets. Setting a policy also needs `bascule:PutConnectionPolicy` on the
 	// connection. Setting a key also needs `kms:GenerateDataKey` on the key.
-	//
-	// A login that names AWS services can take later targets away from built-in queues and buses, a link, or a connection
-	// for all services. The caller then needs read access to every bus of the account. With the cluster setting
-	// `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist at the
-	// time of the call are compared.
 	//
 	// In a policy, the `ID` in `connection/NAME/ID` and `api-destination/NAME/ID` is ignored. An ARN with `*` as the name
 	// and a literal `ID` matches nothing.
@@ -71,28 +58,14 @@ type ConnectionsClient interface {
 	//     description needs that permission on the current key.
 	//   - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
 	//     connection.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	//   - To change the login or TLS settings, the caller must not be denied read access to any bus, queue or group of
-	//     schedules that uses the connection. With the cluster setting `require_read_access`, a connection to AWS needs an
-	//     `Allow` too.
-	//   - A login that names AWS services can take later targets away from built-in queues and buses, a link, or a
-	//     connection for all services. The caller then needs read access to every bus of the account. With the cluster
-	//     setting `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist
-	//     at the time of the call are compared.
 	UpdateConnection(ctx context.Context, in *UpdateConnectionRequest, opts ...grpc.CallOption) (*UpdateConnectionResponse, error)
 	// Deletes a connection and its secrets. Fails with RESOURCE_IN_USE if a destination or a target uses it.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `bascule:UseConnection` on the connection refuses the call.
 	DeleteConnection(ctx context.Context, in *DeleteConnectionRequest, opts ...grpc.CallOption) (*DeleteConnectionResponse, error)
 	// Lists the account's connections in order of name, without their secrets. The AWS endpoint omits `AuthorizationType`
 	// and the login of a connection whose method EventBridge lacks.
 	ListConnections(ctx context.Context, in *ListConnectionsRequest, opts ...grpc.CallOption) (*ListConnectionsResponse, error)
 	// Destroys a connection's secrets but keeps the connection. Its destinations are INACTIVE until an update supplies
 	// new credentials. `bascule export` writes such a connection without its login and its AWS settings.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `bascule:UseConnection` on the connection refuses the call.
 	DeauthorizeConnection(ctx context.Context, in *DeauthorizeConnectionRequest, opts ...grpc.CallOption) (*DeauthorizeConnectionResponse, error)
 }
 
@@ -174,23 +147,10 @@ func (c *connectionsClient) DeauthorizeConnection(ctx context.Context, in *Deaut
 // the connection would trust another CA or server name, send credentials elsewhere, use the node's AWS credentials, or
 // have a more permissive policy.
 //
-// A caller who is denied `bascule:UseConnection` on a connection, or `kms:Decrypt` on its key, cannot change the
-// connection's settings. That caller also cannot create, change or delete its destinations, or use a target that has
-// the connection.
-//
-// If the connection's own policy denies everyone, you can still replace its secrets and its policy, and delete its
-// destinations. No statement of that policy prevents a change of only the policy.
-//
-// These denies also apply at delivery, to every kind of target. A deny on the connection applies to the service or the
-// role, and a deny on the key applies to the role. Events wait while a deny applies.
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ConnectionsServer interface {
 	// Creates a connection and encrypts its secrets. Setting a policy also needs `bascule:PutConnectionPolicy` on the
 	// connection. Setting a key also needs `kms:GenerateDataKey` on the key.
-	//
-	// A login that names AWS services can take later targets away from built-in queues and buses, a link, or a connection
-	// for all services. The caller then needs read access to every bus of the account. With the cluster setting
-	// `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist at the
-	// time of the call are compared.
 	//
 	// In a policy, the `ID` in `connection/NAME/ID` and `api-destination/NAME/ID` is ignored. An ARN with `*` as the name
 	// and a literal `ID` matches nothing.
@@ -206,28 +166,14 @@ type ConnectionsServer interface {
 	//     description needs that permission on the current key.
 	//   - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
 	//     connection.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	//   - To change the login or TLS settings, the caller must not be denied read access to any bus, queue or group of
-	//     schedules that uses the connection. With the cluster setting `require_read_access`, a connection to AWS needs an
-	//     `Allow` too.
-	//   - A login that names AWS services can take later targets away from built-in queues and buses, a link, or a
-	//     connection for all services. The caller then needs read access to every bus of the account. With the cluster
-	//     setting `require_read_access`, that access needs an `Allow`. Only the accounts, links and connections that exist
-	//     at the time of the call are compared.
 	UpdateConnection(context.Context, *UpdateConnectionRequest) (*UpdateConnectionResponse, error)
 	// Deletes a connection and its secrets. Fails with RESOURCE_IN_USE if a destination or a target uses it.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `bascule:UseConnection` on the connection refuses the call.
 	DeleteConnection(context.Context, *DeleteConnectionRequest) (*DeleteConnectionResponse, error)
 	// Lists the account's connections in order of name, without their secrets. The AWS endpoint omits `AuthorizationType`
 	// and the login of a connection whose method EventBridge lacks.
 	ListConnections(context.Context, *ListConnectionsRequest) (*ListConnectionsResponse, error)
 	// Destroys a connection's secrets but keeps the connection. Its destinations are INACTIVE until an update supplies
 	// new credentials. `bascule export` writes such a connection without its login and its AWS settings.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `bascule:UseConnection` on the connection refuses the call.
 	DeauthorizeConnection(context.Context, *DeauthorizeConnectionRequest) (*DeauthorizeConnectionResponse, error)
 	mustEmbedUnimplementedConnectionsServer()
 }

@@ -51,6 +51,8 @@ const (
 // data. Such a key has no letter, more than four digits, a `/` or an inner `@`, or is longer than 64 bytes. Other keys
 // are taken for field names, even if they are ids. A schema describes 12 levels of the detail, or fewer if it would be
 // too long. Events with more than 127 levels are skipped.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type DiscoverersClient interface {
 	// Creates a discoverer. A bus can have only one discoverer, and cannot be deleted while it has one.
 	//
@@ -64,20 +66,14 @@ type DiscoverersClient interface {
 	DescribeDiscoverer(ctx context.Context, in *DescribeDiscovererRequest, opts ...grpc.CallOption) (*DescribeDiscovererResponse, error)
 	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus, and
 	// `kms:Decrypt` on its customer-managed key.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	UpdateDiscoverer(ctx context.Context, in *UpdateDiscovererRequest, opts ...grpc.CallOption) (*UpdateDiscovererResponse, error)
 	// Deletes a discoverer. Its schemas stay.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	DeleteDiscoverer(ctx context.Context, in *DeleteDiscovererRequest, opts ...grpc.CallOption) (*DeleteDiscovererResponse, error)
 	// Lists the discoverers in order of name.
 	ListDiscoverers(ctx context.Context, in *ListDiscoverersRequest, opts ...grpc.CallOption) (*ListDiscoverersResponse, error)
 	// Resumes sampling. Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key.
 	StartDiscoverer(ctx context.Context, in *StartDiscovererRequest, opts ...grpc.CallOption) (*StartDiscovererResponse, error)
 	// Stops sampling.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	StopDiscoverer(ctx context.Context, in *StopDiscovererRequest, opts ...grpc.CallOption) (*StopDiscovererResponse, error)
 	// Infers a schema from the given events, and stores nothing.
 	GetDiscoveredSchema(ctx context.Context, in *GetDiscoveredSchemaRequest, opts ...grpc.CallOption) (*GetDiscoveredSchemaResponse, error)
@@ -191,6 +187,8 @@ func (c *discoverersClient) GetDiscoveredSchema(ctx context.Context, in *GetDisc
 // data. Such a key has no letter, more than four digits, a `/` or an inner `@`, or is longer than 64 bytes. Other keys
 // are taken for field names, even if they are ids. A schema describes 12 levels of the detail, or fewer if it would be
 // too long. Events with more than 127 levels are skipped.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type DiscoverersServer interface {
 	// Creates a discoverer. A bus can have only one discoverer, and cannot be deleted while it has one.
 	//
@@ -204,20 +202,14 @@ type DiscoverersServer interface {
 	DescribeDiscoverer(context.Context, *DescribeDiscovererRequest) (*DescribeDiscovererResponse, error)
 	// Changes the fields that are present. Clearing `skip_other_accounts` also needs `bascule:TailEvents` on the bus, and
 	// `kms:Decrypt` on its customer-managed key.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	UpdateDiscoverer(context.Context, *UpdateDiscovererRequest) (*UpdateDiscovererResponse, error)
 	// Deletes a discoverer. Its schemas stay.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	DeleteDiscoverer(context.Context, *DeleteDiscovererRequest) (*DeleteDiscovererResponse, error)
 	// Lists the discoverers in order of name.
 	ListDiscoverers(context.Context, *ListDiscoverersRequest) (*ListDiscoverersResponse, error)
 	// Resumes sampling. Also needs `bascule:TailEvents` on the bus, and `kms:Decrypt` on its customer-managed key.
 	StartDiscoverer(context.Context, *StartDiscovererRequest) (*StartDiscovererResponse, error)
 	// Stops sampling.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus refuses the call.
 	StopDiscoverer(context.Context, *StopDiscovererRequest) (*StopDiscovererResponse, error)
 	// Infers a schema from the given events, and stores nothing.
 	GetDiscoveredSchema(context.Context, *GetDiscoveredSchemaRequest) (*GetDiscoveredSchemaResponse, error)

@@ -48,17 +48,13 @@ const (
 // action on the key that the resource has. To remove a resource's key, update the resource with an empty
 // `kms_key_identifier`.
 //
-// Reading a resource's events needs `kms:Decrypt` on its key, and on its earlier keys that are still enabled. This
-// applies when you receive, subscribe, tail, get, explain, search, archive or replay events, list dead letters with
-// their events, or read a log group. Receiving from a queue needs an `Allow` only on the queue's own key. A `Deny` on
-// the key that a dead letter came with also refuses that receive. Deliveries without a role need no permission on the
-// key.
-//
 // An archive or queue with its own key stays readable without the bus's key. An automatic log group without its own key
 // uses the bus's key. The stored reason why an event is invalid can name the event's fields, and has only the cluster's
 // encryption.
 //
 // `plan`, `apply` and `export` handle a resource's `KmsKeyIdentifier`, but never create or destroy keys or aliases.
+//
+// For the permissions to read encrypted events, see docs/security/encryption-keys.md#permissions.
 type EncryptionKeysClient interface {
 	// Creates a key at a provider. Fails with KEY_UNAVAILABLE if the provider does not answer. Also needs
 	// `kms:PutKeyPolicy` to set a policy, and `kms:TagResource` to set tags.
@@ -272,17 +268,13 @@ func (c *encryptionKeysClient) RotateDataKeys(ctx context.Context, in *RotateDat
 // action on the key that the resource has. To remove a resource's key, update the resource with an empty
 // `kms_key_identifier`.
 //
-// Reading a resource's events needs `kms:Decrypt` on its key, and on its earlier keys that are still enabled. This
-// applies when you receive, subscribe, tail, get, explain, search, archive or replay events, list dead letters with
-// their events, or read a log group. Receiving from a queue needs an `Allow` only on the queue's own key. A `Deny` on
-// the key that a dead letter came with also refuses that receive. Deliveries without a role need no permission on the
-// key.
-//
 // An archive or queue with its own key stays readable without the bus's key. An automatic log group without its own key
 // uses the bus's key. The stored reason why an event is invalid can name the event's fields, and has only the cluster's
 // encryption.
 //
 // `plan`, `apply` and `export` handle a resource's `KmsKeyIdentifier`, but never create or destroy keys or aliases.
+//
+// For the permissions to read encrypted events, see docs/security/encryption-keys.md#permissions.
 type EncryptionKeysServer interface {
 	// Creates a key at a provider. Fails with KEY_UNAVAILABLE if the provider does not answer. Also needs
 	// `kms:PutKeyPolicy` to set a policy, and `kms:TagResource` to set tags.

@@ -35,14 +35,13 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages the buses of the caller's account, and other accounts' buses whose policy allows the caller.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type EventBusesClient interface {
 	// Creates a bus. Fails with RESOURCE_ALREADY_EXISTS when the name is taken, or LIMIT_EXCEEDED beyond the account's
 	// quota of buses (100).
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
-	//   - The paths of the ordering key and the client token have at most 256 characters.
+	// The paths of the ordering key and the client token have at most 256 characters.
 	CreateEventBus(ctx context.Context, in *CreateEventBusRequest, opts ...grpc.CallOption) (*CreateEventBusResponse, error)
 	// Returns a bus. A bus that the caller may not see looks as if it did not exist: RESOURCE_NOT_FOUND.
 	DescribeEventBus(ctx context.Context, in *DescribeEventBusRequest, opts ...grpc.CallOption) (*DescribeEventBusResponse, error)
@@ -50,14 +49,9 @@ type EventBusesClient interface {
 	//
 	//   - The call also needs `sqs:SendMessage` on the dead-letter queue.
 	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	//   - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
 	//   - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
 	//     `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
-	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a new dead-letter queue, a
-	//     new ordering key path, or recording events in the audit log. With the cluster setting `require_read_access`,
-	//     recording needs an `Allow` of both actions.
-	//   - A `Deny` of `bascule:ReadEventHistory` on the bus refuses turning on or redirecting its delivery log.
 	//
 	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
 	// log omits audit events that match no rule or archive.
@@ -65,21 +59,14 @@ type EventBusesClient interface {
 	// Deletes a bus. Fails with BUS_HAS_RULES if it has rules or archives, and with RESOURCE_IN_USE if another resource
 	// uses it. Succeeds if the bus does not exist. The default bus cannot be deleted.
 	// A region-only bus also needs `bascule:RemoveRegionOnly`.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteEventBus(ctx context.Context, in *DeleteEventBusRequest, opts ...grpc.CallOption) (*DeleteEventBusResponse, error)
 	// Lists the account's buses in order of name.
 	ListEventBuses(ctx context.Context, in *ListEventBusesRequest, opts ...grpc.CallOption) (*ListEventBusesResponse, error)
 	// Sets a bus's resource policy, either as a whole document or as one statement in shorthand form. The shorthand
 	// replaces only the statement with the same id.
 	//
-	//   - A caller who is denied `bascule:TailEvents` on the bus cannot add an `Allow` of `events:PutTargets`.
-	//   - A policy's `Resource` is `*`, the bus's ARN with or without wildcards, or an ARN of its rules. An ARN of rules
-	//     must spell out the region, account and bus.
-	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
-	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
-	//     strangers. If that policy denies you by name, remove that statement first.
+	// A policy's `Resource` is `*`, the bus's ARN with or without wildcards, or an ARN of its rules. An ARN of rules must
+	// spell out the region, account and bus.
 	PutPermission(ctx context.Context, in *PutPermissionRequest, opts ...grpc.CallOption) (*PutPermissionResponse, error)
 	// Removes one statement from a bus's resource policy, or the whole policy. Fails with RESOURCE_NOT_FOUND if no
 	// statement has that id. Removing the whole policy succeeds even if there is none.
@@ -169,14 +156,13 @@ func (c *eventBusesClient) RemovePermission(ctx context.Context, in *RemovePermi
 // for forward compatibility.
 //
 // Manages the buses of the caller's account, and other accounts' buses whose policy allows the caller.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type EventBusesServer interface {
 	// Creates a bus. Fails with RESOURCE_ALREADY_EXISTS when the name is taken, or LIMIT_EXCEEDED beyond the account's
 	// quota of buses (100).
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
-	//   - The paths of the ordering key and the client token have at most 256 characters.
+	// The paths of the ordering key and the client token have at most 256 characters.
 	CreateEventBus(context.Context, *CreateEventBusRequest) (*CreateEventBusResponse, error)
 	// Returns a bus. A bus that the caller may not see looks as if it did not exist: RESOURCE_NOT_FOUND.
 	DescribeEventBus(context.Context, *DescribeEventBusRequest) (*DescribeEventBusResponse, error)
@@ -184,14 +170,9 @@ type EventBusesServer interface {
 	//
 	//   - The call also needs `sqs:SendMessage` on the dead-letter queue.
 	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	//   - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
 	//   - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
 	//     `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
-	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a new dead-letter queue, a
-	//     new ordering key path, or recording events in the audit log. With the cluster setting `require_read_access`,
-	//     recording needs an `Allow` of both actions.
-	//   - A `Deny` of `bascule:ReadEventHistory` on the bus refuses turning on or redirecting its delivery log.
 	//
 	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
 	// log omits audit events that match no rule or archive.
@@ -199,21 +180,14 @@ type EventBusesServer interface {
 	// Deletes a bus. Fails with BUS_HAS_RULES if it has rules or archives, and with RESOURCE_IN_USE if another resource
 	// uses it. Succeeds if the bus does not exist. The default bus cannot be deleted.
 	// A region-only bus also needs `bascule:RemoveRegionOnly`.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteEventBus(context.Context, *DeleteEventBusRequest) (*DeleteEventBusResponse, error)
 	// Lists the account's buses in order of name.
 	ListEventBuses(context.Context, *ListEventBusesRequest) (*ListEventBusesResponse, error)
 	// Sets a bus's resource policy, either as a whole document or as one statement in shorthand form. The shorthand
 	// replaces only the statement with the same id.
 	//
-	//   - A caller who is denied `bascule:TailEvents` on the bus cannot add an `Allow` of `events:PutTargets`.
-	//   - A policy's `Resource` is `*`, the bus's ARN with or without wildcards, or an ARN of its rules. An ARN of rules
-	//     must spell out the region, account and bus.
-	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
-	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
-	//     strangers. If that policy denies you by name, remove that statement first.
+	// A policy's `Resource` is `*`, the bus's ARN with or without wildcards, or an ARN of its rules. An ARN of rules must
+	// spell out the region, account and bus.
 	PutPermission(context.Context, *PutPermissionRequest) (*PutPermissionResponse, error)
 	// Removes one statement from a bus's resource policy, or the whole policy. Fails with RESOURCE_NOT_FOUND if no
 	// statement has that id. Removing the whole policy succeeds even if there is none.

@@ -56,6 +56,8 @@ const (
 //
 // With the rules in `deploy/findings`, a finding about an exempt user is still published, and its response becomes a
 // dead letter.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type FindingsClient interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
 	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
@@ -101,7 +103,7 @@ type FindingsClient interface {
 	// Lists the account's detectors.
 	ListDetectors(ctx context.Context, in *ListDetectorsRequest, opts ...grpc.CallOption) (*ListDetectorsResponse, error)
 	// Puts findings on the caller's default bus, with the source `bascule.findings`. Each finding fails or succeeds
-	// alone. The call needs no detector. A `Deny` of `events:PutEvents` on the bus refuses it.
+	// alone. The call needs no detector.
 	//
 	// A finding with the same content is stored once in 24 hours, so you can repeat an import. A finding that matched no
 	// rule or archive is not remembered. An updated finding is a new event. Its `evidence` has `format`, `id` and
@@ -224,6 +226,8 @@ func (c *findingsClient) ImportFindings(ctx context.Context, in *ImportFindingsR
 //
 // With the rules in `deploy/findings`, a finding about an exempt user is still published, and its response becomes a
 // dead letter.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type FindingsServer interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
 	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
@@ -269,7 +273,7 @@ type FindingsServer interface {
 	// Lists the account's detectors.
 	ListDetectors(context.Context, *ListDetectorsRequest) (*ListDetectorsResponse, error)
 	// Puts findings on the caller's default bus, with the source `bascule.findings`. Each finding fails or succeeds
-	// alone. The call needs no detector. A `Deny` of `events:PutEvents` on the bus refuses it.
+	// alone. The call needs no detector.
 	//
 	// A finding with the same content is stored once in 24 hours, so you can repeat an import. A finding that matched no
 	// rule or archive is not remembered. An updated finding is a new event. Its `evidence` has `format`, `id` and

@@ -52,6 +52,8 @@ const (
 //
 // Unlike in AWS, a bus or log group cannot be deleted while a source or destination names it. S3, Firehose, other
 // accounts and the policies of destinations are not supported.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogDeliveriesClient interface {
 	// Creates a source. It also needs `events:AllowVendedLogDeliveryForResource` on the bus.
 	CreateLogDeliverySource(ctx context.Context, in *CreateLogDeliverySourceRequest, opts ...grpc.CallOption) (*CreateLogDeliverySourceResponse, error)
@@ -60,8 +62,6 @@ type LogDeliveriesClient interface {
 	// Changes the description of a source.
 	UpdateLogDeliverySource(ctx context.Context, in *UpdateLogDeliverySourceRequest, opts ...grpc.CallOption) (*UpdateLogDeliverySourceResponse, error)
 	// Deletes a source that no delivery uses.
-	//
-	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDeliverySource(ctx context.Context, in *DeleteLogDeliverySourceRequest, opts ...grpc.CallOption) (*DeleteLogDeliverySourceResponse, error)
 	// Lists the sources in order of name.
 	ListLogDeliverySources(ctx context.Context, in *ListLogDeliverySourcesRequest, opts ...grpc.CallOption) (*ListLogDeliverySourcesResponse, error)
@@ -71,28 +71,19 @@ type LogDeliveriesClient interface {
 	DescribeLogDeliveryDestination(ctx context.Context, in *DescribeLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*DescribeLogDeliveryDestinationResponse, error)
 	// Changes the fields that are present. To change the log group, you also need the permissions to create the
 	// destination's deliveries.
-	//
-	// - A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call, unless only the description changes.
-	// - A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	UpdateLogDeliveryDestination(ctx context.Context, in *UpdateLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*UpdateLogDeliveryDestinationResponse, error)
 	// Deletes a destination that no delivery uses.
-	//
-	// A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	DeleteLogDeliveryDestination(ctx context.Context, in *DeleteLogDeliveryDestinationRequest, opts ...grpc.CallOption) (*DeleteLogDeliveryDestinationResponse, error)
 	// Lists the destinations in order of name.
 	ListLogDeliveryDestinations(ctx context.Context, in *ListLogDeliveryDestinationsRequest, opts ...grpc.CallOption) (*ListLogDeliveryDestinationsResponse, error)
 	// Creates a delivery. Also needs `events:AllowVendedLogDeliveryForResource` on the bus, `logs:PutLogEvents` on the
 	// log group, and `bascule:TailEvents` on a bus that logs event content.
-	//
-	// A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call.
 	CreateLogDelivery(ctx context.Context, in *CreateLogDeliveryRequest, opts ...grpc.CallOption) (*CreateLogDeliveryResponse, error)
 	// Returns a delivery.
 	DescribeLogDelivery(ctx context.Context, in *DescribeLogDeliveryRequest, opts ...grpc.CallOption) (*DescribeLogDeliveryResponse, error)
 	// Changes the fields that are present. Also needs the further permissions of `CreateLogDelivery`.
 	UpdateLogDelivery(ctx context.Context, in *UpdateLogDeliveryRequest, opts ...grpc.CallOption) (*UpdateLogDeliveryResponse, error)
 	// Deletes a delivery.
-	//
-	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDelivery(ctx context.Context, in *DeleteLogDeliveryRequest, opts ...grpc.CallOption) (*DeleteLogDeliveryResponse, error)
 	// Lists the deliveries in order of name.
 	ListLogDeliveries(ctx context.Context, in *ListLogDeliveriesRequest, opts ...grpc.CallOption) (*ListLogDeliveriesResponse, error)
@@ -270,6 +261,8 @@ func (c *logDeliveriesClient) ListLogDeliveries(ctx context.Context, in *ListLog
 //
 // Unlike in AWS, a bus or log group cannot be deleted while a source or destination names it. S3, Firehose, other
 // accounts and the policies of destinations are not supported.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogDeliveriesServer interface {
 	// Creates a source. It also needs `events:AllowVendedLogDeliveryForResource` on the bus.
 	CreateLogDeliverySource(context.Context, *CreateLogDeliverySourceRequest) (*CreateLogDeliverySourceResponse, error)
@@ -278,8 +271,6 @@ type LogDeliveriesServer interface {
 	// Changes the description of a source.
 	UpdateLogDeliverySource(context.Context, *UpdateLogDeliverySourceRequest) (*UpdateLogDeliverySourceResponse, error)
 	// Deletes a source that no delivery uses.
-	//
-	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDeliverySource(context.Context, *DeleteLogDeliverySourceRequest) (*DeleteLogDeliverySourceResponse, error)
 	// Lists the sources in order of name.
 	ListLogDeliverySources(context.Context, *ListLogDeliverySourcesRequest) (*ListLogDeliverySourcesResponse, error)
@@ -289,28 +280,19 @@ type LogDeliveriesServer interface {
 	DescribeLogDeliveryDestination(context.Context, *DescribeLogDeliveryDestinationRequest) (*DescribeLogDeliveryDestinationResponse, error)
 	// Changes the fields that are present. To change the log group, you also need the permissions to create the
 	// destination's deliveries.
-	//
-	// - A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call, unless only the description changes.
-	// - A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	UpdateLogDeliveryDestination(context.Context, *UpdateLogDeliveryDestinationRequest) (*UpdateLogDeliveryDestinationResponse, error)
 	// Deletes a destination that no delivery uses.
-	//
-	// A `Deny` of `logs:PutLogEvents` on the log group refuses the call.
 	DeleteLogDeliveryDestination(context.Context, *DeleteLogDeliveryDestinationRequest) (*DeleteLogDeliveryDestinationResponse, error)
 	// Lists the destinations in order of name.
 	ListLogDeliveryDestinations(context.Context, *ListLogDeliveryDestinationsRequest) (*ListLogDeliveryDestinationsResponse, error)
 	// Creates a delivery. Also needs `events:AllowVendedLogDeliveryForResource` on the bus, `logs:PutLogEvents` on the
 	// log group, and `bascule:TailEvents` on a bus that logs event content.
-	//
-	// A `Deny` of `bascule:ReadEventHistory` on the bus refuses the call.
 	CreateLogDelivery(context.Context, *CreateLogDeliveryRequest) (*CreateLogDeliveryResponse, error)
 	// Returns a delivery.
 	DescribeLogDelivery(context.Context, *DescribeLogDeliveryRequest) (*DescribeLogDeliveryResponse, error)
 	// Changes the fields that are present. Also needs the further permissions of `CreateLogDelivery`.
 	UpdateLogDelivery(context.Context, *UpdateLogDeliveryRequest) (*UpdateLogDeliveryResponse, error)
 	// Deletes a delivery.
-	//
-	// A `Deny` of `events:AllowVendedLogDeliveryForResource` on the bus refuses the call.
 	DeleteLogDelivery(context.Context, *DeleteLogDeliveryRequest) (*DeleteLogDeliveryResponse, error)
 	// Lists the deliveries in order of name.
 	ListLogDeliveries(context.Context, *ListLogDeliveriesRequest) (*ListLogDeliveriesResponse, error)

@@ -50,13 +50,6 @@ type LogGroup struct {
 	//
 	// A group can have 128 sources. Its events keep the customer-managed key of the bus that wrote them, until the group
 	// gets its own key. Disabling or destroying the bus's key affects those events too.
-	//
-	// Readers need `bascule:TailEvents` on each of these buses and `kms:Decrypt` on their keys. For a schedule group,
-	// they need `scheduler:GetSchedule` on `schedule/GROUP/*`. If the cluster does not require read access, only the keys
-	// need an Allow, and the other actions must not be denied.
-	//
-	// A Deny of these actions also forbids deleting the group or a stream, and setting its retention or key. If the
-	// cluster requires read access, those changes need `kms:Decrypt` too.
 	SourceArns []string `protobuf:"bytes,10,rep,name=source_arns,json=sourceArns,proto3" json:"source_arns,omitempty"`
 	// When it was created.
 	CreationTime *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=creation_time,json=creationTime,proto3" json:"creation_time,omitempty"`

@@ -53,28 +53,21 @@ const (
 // Events with a customer-managed key do not go to the daemon's log in place of a missing group. This includes events
 // that were forwarded, replayed or resent from a bus or archive with such a key, even from another region. The delivery
 // log of a bus without a key can still go to the daemon's log, but leaves out the fields of those events.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogGroupsClient interface {
 	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their first write
 	// has created it and no call has changed it since, this sets its settings and keeps its events.
 	//
 	// An automatic group keeps its extra protection after this call. Giving the group a key also needs
 	// `kms:GenerateDataKey` on that key.
-	//
-	// If a target or a delivery log already names the new group, the caller needs read access to every bus, queue and
-	// group of schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`,
-	// unless the caller may change the sender's own setting. A delivery log with event content needs the `Allow` in any
-	// case.
 	CreateLogGroup(ctx context.Context, in *CreateLogGroupRequest, opts ...grpc.CallOption) (*CreateLogGroupResponse, error)
 	// Returns a log group with its count and size.
 	DescribeLogGroup(ctx context.Context, in *DescribeLogGroupRequest, opts ...grpc.CallOption) (*DescribeLogGroupResponse, error)
 	// Changes the fields that are present and leaves the others as they are. Each field needs its own action. If the
 	// group has or gets a key, the call also needs `kms:GenerateDataKey` on that key.
-	//
-	// A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	UpdateLogGroup(ctx context.Context, in *UpdateLogGroupRequest, opts ...grpc.CallOption) (*UpdateLogGroupResponse, error)
 	// Deletes a log group with its streams and events.
-	//
-	// A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
 	DeleteLogGroup(ctx context.Context, in *DeleteLogGroupRequest, opts ...grpc.CallOption) (*DeleteLogGroupResponse, error)
 	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`. On the AWS
 	// endpoint, ListLogGroups needs the same action.
@@ -255,28 +248,21 @@ func (c *logGroupsClient) FilterLogEvents(ctx context.Context, in *FilterLogEven
 // Events with a customer-managed key do not go to the daemon's log in place of a missing group. This includes events
 // that were forwarded, replayed or resent from a bus or archive with such a key, even from another region. The delivery
 // log of a bus without a key can still go to the daemon's log, but leaves out the fields of those events.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogGroupsServer interface {
 	// Creates a log group. From then on, log targets and delivery logs that name it write into it. If their first write
 	// has created it and no call has changed it since, this sets its settings and keeps its events.
 	//
 	// An automatic group keeps its extra protection after this call. Giving the group a key also needs
 	// `kms:GenerateDataKey` on that key.
-	//
-	// If a target or a delivery log already names the new group, the caller needs read access to every bus, queue and
-	// group of schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`,
-	// unless the caller may change the sender's own setting. A delivery log with event content needs the `Allow` in any
-	// case.
 	CreateLogGroup(context.Context, *CreateLogGroupRequest) (*CreateLogGroupResponse, error)
 	// Returns a log group with its count and size.
 	DescribeLogGroup(context.Context, *DescribeLogGroupRequest) (*DescribeLogGroupResponse, error)
 	// Changes the fields that are present and leaves the others as they are. Each field needs its own action. If the
 	// group has or gets a key, the call also needs `kms:GenerateDataKey` on that key.
-	//
-	// A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
 	UpdateLogGroup(context.Context, *UpdateLogGroupRequest) (*UpdateLogGroupResponse, error)
 	// Deletes a log group with its streams and events.
-	//
-	// A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
 	DeleteLogGroup(context.Context, *DeleteLogGroupRequest) (*DeleteLogGroupResponse, error)
 	// Lists the account's log groups in order of name. Needs `logs:DescribeLogGroups` on `log-group:*`. On the AWS
 	// endpoint, ListLogGroups needs the same action.

@@ -34,6 +34,8 @@ const (
 //
 // Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in a log policy stops targets without a role
 // and the logs of buses from writing to the account's log groups. An `Allow` has no effect.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogPoliciesClient interface {
 	// Creates a policy.
 	//
@@ -51,10 +53,8 @@ type LogPoliciesClient interface {
 	UpdateLogPolicy(ctx context.Context, in *UpdateLogPolicyRequest, opts ...grpc.CallOption) (*UpdateLogPolicyResponse, error)
 	// Deletes a policy.
 	//
-	//   - The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
-	//     succeed.
-	//   - For the policy of one group, a `Deny` of `logs:PutResourcePolicy` or `logs:DeleteResourcePolicy` on the group
-	//     refuses the call.
+	// The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	// succeed.
 	DeleteLogPolicy(ctx context.Context, in *DeleteLogPolicyRequest, opts ...grpc.CallOption) (*DeleteLogPolicyResponse, error)
 	// Lists the policies in order of name.
 	ListLogPolicies(ctx context.Context, in *ListLogPoliciesRequest, opts ...grpc.CallOption) (*ListLogPoliciesResponse, error)
@@ -124,6 +124,8 @@ func (c *logPoliciesClient) ListLogPolicies(ctx context.Context, in *ListLogPoli
 //
 // Manages log policies, the resource policies of CloudWatch Logs. A `Deny` in a log policy stops targets without a role
 // and the logs of buses from writing to the account's log groups. An `Allow` has no effect.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type LogPoliciesServer interface {
 	// Creates a policy.
 	//
@@ -141,10 +143,8 @@ type LogPoliciesServer interface {
 	UpdateLogPolicy(context.Context, *UpdateLogPolicyRequest) (*UpdateLogPolicyResponse, error)
 	// Deletes a policy.
 	//
-	//   - The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
-	//     succeed.
-	//   - For the policy of one group, a `Deny` of `logs:PutResourcePolicy` or `logs:DeleteResourcePolicy` on the group
-	//     refuses the call.
+	// The AWS endpoint compares `expectedRevisionId` just before the change, so two calls at the same moment can both
+	// succeed.
 	DeleteLogPolicy(context.Context, *DeleteLogPolicyRequest) (*DeleteLogPolicyResponse, error)
 	// Lists the policies in order of name.
 	ListLogPolicies(context.Context, *ListLogPoliciesRequest) (*ListLogPoliciesResponse, error)

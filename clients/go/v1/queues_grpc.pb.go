@@ -54,29 +54,20 @@ const (
 // not deleted before its visibility timeout ends is received again.
 //
 // Only principals of the queue's own account can add or remove single policy statements, or use move tasks.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type QueuesClient interface {
 	// Creates a queue. Fails with RESOURCE_ALREADY_EXISTS when the name is taken.
 	//
-	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue. The caller then must not be denied
-	// reading the queue's messages.
-	//
-	// If a target, dead-letter setting or delivery log already names the new queue, the caller needs read access to every
-	// bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that access
-	// needs an `Allow`, unless the caller may change the sender's own setting.
+	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue.
 	CreateQueue(ctx context.Context, in *CreateQueueRequest, opts ...grpc.CallOption) (*CreateQueueResponse, error)
 	// Updates the queue settings that are present.
 	//
-	//   - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
-	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	//   - A `Deny` of `sqs:ReceiveMessage`, or of `kms:Decrypt` on the queue's key, refuses a new dead-letter queue or a
-	//     lower receive count.
+	// - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
 	UpdateQueue(ctx context.Context, in *UpdateQueueRequest, opts ...grpc.CallOption) (*UpdateQueueResponse, error)
 	// Deletes a queue and its messages, which are counted as cancelled. The response warns about anything that still
 	// sends to it.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteQueue(ctx context.Context, in *DeleteQueueRequest, opts ...grpc.CallOption) (*DeleteQueueResponse, error)
 	// Deletes all messages in a queue at the time of the call, including in-flight ones.
 	PurgeQueue(ctx context.Context, in *PurgeQueueRequest, opts ...grpc.CallOption) (*PurgeQueueResponse, error)
@@ -85,11 +76,6 @@ type QueuesClient interface {
 	// Lists the account's queues in order of name.
 	ListQueues(ctx context.Context, in *ListQueuesRequest, opts ...grpc.CallOption) (*ListQueuesResponse, error)
 	// Replaces a queue's resource policy, which applies in addition to callers' own policies.
-	//
-	//   - A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
-	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
-	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
-	//     strangers. If that policy denies you by name, remove that statement first.
 	PutQueuePolicy(ctx context.Context, in *PutQueuePolicyRequest, opts ...grpc.CallOption) (*PutQueuePolicyResponse, error)
 	// Deletes a queue's resource policy. Succeeds if there is none.
 	DeleteQueuePolicy(ctx context.Context, in *DeleteQueuePolicyRequest, opts ...grpc.CallOption) (*DeleteQueuePolicyResponse, error)
@@ -100,9 +86,6 @@ type QueuesClient interface {
 	//
 	// In a FIFO queue, a receive takes a group's messages up to the first hidden one, and then goes on to other groups. A
 	// receipt handle of a FIFO queue expires when the visibility timeout ends.
-	//
-	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	ReceiveMessage(ctx context.Context, in *ReceiveMessageRequest, opts ...grpc.CallOption) (*ReceiveMessageResponse, error)
 	// Deletes received messages permanently. Each handle succeeds or fails separately.
 	DeleteMessage(ctx context.Context, in *DeleteMessageRequest, opts ...grpc.CallOption) (*DeleteMessageResponse, error)
@@ -118,9 +101,6 @@ type QueuesClient interface {
 	//
 	// Also needs `kms:Decrypt` if a customer-managed key protects the queue. An ack needs `sqs:DeleteMessage`. A nack or
 	// an extension needs `sqs:ChangeMessageVisibility`.
-	//
-	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	Subscribe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error)
 	// Sends 1 to 10 messages. Invalid entries fail individually; the others are stored together or not at all. Fails with
 	// LIMIT_EXCEEDED if the queue is full.
@@ -138,8 +118,6 @@ type QueuesClient interface {
 	// Returns the tags of a queue.
 	ListQueueTags(ctx context.Context, in *ListQueueTagsRequest, opts ...grpc.CallOption) (*ListQueueTagsResponse, error)
 	// Adds a statement to a queue's policy that lets accounts use the queue. Succeeds if the same statement exists.
-	//
-	// A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
 	AddQueuePermission(ctx context.Context, in *AddQueuePermissionRequest, opts ...grpc.CallOption) (*AddQueuePermissionResponse, error)
 	// Removes one statement from a queue's policy.
 	RemoveQueuePermission(ctx context.Context, in *RemoveQueuePermissionRequest, opts ...grpc.CallOption) (*RemoveQueuePermissionResponse, error)
@@ -163,8 +141,6 @@ type QueuesClient interface {
 	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
 	// the task. If you revoke other permissions, cancel the task.
 	//
-	//   - A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	//     key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
 	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
 	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
@@ -424,29 +400,20 @@ func (c *queuesClient) ListMessageMoveTasks(ctx context.Context, in *ListMessage
 // not deleted before its visibility timeout ends is received again.
 //
 // Only principals of the queue's own account can add or remove single policy statements, or use move tasks.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type QueuesServer interface {
 	// Creates a queue. Fails with RESOURCE_ALREADY_EXISTS when the name is taken.
 	//
-	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue. The caller then must not be denied
-	// reading the queue's messages.
-	//
-	// If a target, dead-letter setting or delivery log already names the new queue, the caller needs read access to every
-	// bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that access
-	// needs an `Allow`, unless the caller may change the sender's own setting.
+	// With a redrive policy, it also needs `sqs:SendMessage` on the dead-letter queue.
 	CreateQueue(context.Context, *CreateQueueRequest) (*CreateQueueResponse, error)
 	// Updates the queue settings that are present.
 	//
-	//   - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
-	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - A `Deny` of `kms:Decrypt` on the current key refuses removing or replacing that key.
-	//   - A `Deny` of `sqs:ReceiveMessage`, or of `kms:Decrypt` on the queue's key, refuses a new dead-letter queue or a
-	//     lower receive count.
+	// - If the queue has or gets a redrive policy, the call also needs `sqs:SendMessage` on the dead-letter queue.
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
 	UpdateQueue(context.Context, *UpdateQueueRequest) (*UpdateQueueResponse, error)
 	// Deletes a queue and its messages, which are counted as cancelled. The response warns about anything that still
 	// sends to it.
-	//
-	// - A `Deny` of `kms:GenerateDataKey` or `kms:Decrypt` on the key refuses the call.
-	// - A `Deny` of `sqs:SendMessage` on the dead-letter queue refuses the call.
 	DeleteQueue(context.Context, *DeleteQueueRequest) (*DeleteQueueResponse, error)
 	// Deletes all messages in a queue at the time of the call, including in-flight ones.
 	PurgeQueue(context.Context, *PurgeQueueRequest) (*PurgeQueueResponse, error)
@@ -455,11 +422,6 @@ type QueuesServer interface {
 	// Lists the account's queues in order of name.
 	ListQueues(context.Context, *ListQueuesRequest) (*ListQueuesResponse, error)
 	// Replaces a queue's resource policy, which applies in addition to callers' own policies.
-	//
-	//   - A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
-	//   - An `Allow` counts as added if it has another principal, other resources, or a changed or removed condition.
-	//     Grants to services do not count. A `Deny` in the resource's own policy does not count if it also applies to
-	//     strangers. If that policy denies you by name, remove that statement first.
 	PutQueuePolicy(context.Context, *PutQueuePolicyRequest) (*PutQueuePolicyResponse, error)
 	// Deletes a queue's resource policy. Succeeds if there is none.
 	DeleteQueuePolicy(context.Context, *DeleteQueuePolicyRequest) (*DeleteQueuePolicyResponse, error)
@@ -470,9 +432,6 @@ type QueuesServer interface {
 	//
 	// In a FIFO queue, a receive takes a group's messages up to the first hidden one, and then goes on to other groups. A
 	// receipt handle of a FIFO queue expires when the visibility timeout ends.
-	//
-	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	ReceiveMessage(context.Context, *ReceiveMessageRequest) (*ReceiveMessageResponse, error)
 	// Deletes received messages permanently. Each handle succeeds or fails separately.
 	DeleteMessage(context.Context, *DeleteMessageRequest) (*DeleteMessageResponse, error)
@@ -488,9 +447,6 @@ type QueuesServer interface {
 	//
 	// Also needs `kms:Decrypt` if a customer-managed key protects the queue. An ack needs `sqs:DeleteMessage`. A nack or
 	// an extension needs `sqs:ChangeMessageVisibility`.
-	//
-	// A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	// key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error
 	// Sends 1 to 10 messages. Invalid entries fail individually; the others are stored together or not at all. Fails with
 	// LIMIT_EXCEEDED if the queue is full.
@@ -508,8 +464,6 @@ type QueuesServer interface {
 	// Returns the tags of a queue.
 	ListQueueTags(context.Context, *ListQueueTagsRequest) (*ListQueueTagsResponse, error)
 	// Adds a statement to a queue's policy that lets accounts use the queue. Succeeds if the same statement exists.
-	//
-	// A caller who is denied `sqs:ReceiveMessage` cannot add an `Allow` of that action.
 	AddQueuePermission(context.Context, *AddQueuePermissionRequest) (*AddQueuePermissionResponse, error)
 	// Removes one statement from a queue's policy.
 	RemoveQueuePermission(context.Context, *RemoveQueuePermissionRequest) (*RemoveQueuePermissionResponse, error)
@@ -533,8 +487,6 @@ type QueuesServer interface {
 	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
 	// the task. If you revoke other permissions, cancel the task.
 	//
-	//   - A dead letter keeps the key of the bus or queue that it came from. If the caller is denied `kms:Decrypt` on that
-	//     key, the message stays in the queue. In this check, `kms:ViaService` is that of SQS.
 	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
 	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
 	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.

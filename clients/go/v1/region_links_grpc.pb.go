@@ -65,13 +65,9 @@ const (
 //     events, these are retried at most 8 minutes apart, and the other events go on.
 //   - `UNAVAILABLE`: the receiver lacks a majority, disk space, the bus's key or a working audit log.
 //
-// To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
-// `"Null": {"bascule:SourceRegion": "false"}`.
-//
-// A change of a link redirects the events that forwarders send through it, so the caller must not be denied reading
-// their buses. This includes buses of other accounts, for which only the caller's identity policies are evaluated.
-//
 // The receiver recognizes a repeated event only among the last 65,536 that one forwarder sent from one shard group.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type RegionLinksClient interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
 	//
@@ -80,16 +76,10 @@ type RegionLinksClient interface {
 	// sends nothing. An event that came from another region becomes a dead letter with `THIRD_REGION_HOP_DETECTED`.
 	//
 	// The clocks of the two regions must differ by less than a day. The regions can be upgraded independently.
-	//
-	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
-	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
-	// only the caller's own policies count.
 	CreateRegionLink(ctx context.Context, in *CreateRegionLinkRequest, opts ...grpc.CallOption) (*CreateRegionLinkResponse, error)
 	// Returns a link.
 	DescribeRegionLink(ctx context.Context, in *DescribeRegionLinkRequest, opts ...grpc.CallOption) (*DescribeRegionLinkResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The pairing stays.
-	//
-	// The caller must not be denied read access to any bus that sends to the region.
 	UpdateRegionLink(ctx context.Context, in *UpdateRegionLinkRequest, opts ...grpc.CallOption) (*UpdateRegionLinkResponse, error)
 	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link, for up to 14 days.
 	DeleteRegionLink(ctx context.Context, in *DeleteRegionLinkRequest, opts ...grpc.CallOption) (*DeleteRegionLinkResponse, error)
@@ -97,16 +87,10 @@ type RegionLinksClient interface {
 	ListRegionLinks(ctx context.Context, in *ListRegionLinksRequest, opts ...grpc.CallOption) (*ListRegionLinksResponse, error)
 	// Returns a token that pairs the link once, within 24 hours. It replaces an unused token. An existing pairing goes
 	// on until the new token is used.
-	//
-	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
-	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
-	// only the caller's own policies count.
 	IssueRegionLinkToken(ctx context.Context, in *IssueRegionLinkTokenRequest, opts ...grpc.CallOption) (*IssueRegionLinkTokenResponse, error)
 	// Stops sending. Events wait, and still age. To stop their ageing, pause the forwarder's target instead.
 	PauseRegionLink(ctx context.Context, in *PauseRegionLinkRequest, opts ...grpc.CallOption) (*PauseRegionLinkResponse, error)
 	// Ends a pause.
-	//
-	// The caller must not be denied read access to any bus that sends to the region.
 	ResumeRegionLink(ctx context.Context, in *ResumeRegionLinkRequest, opts ...grpc.CallOption) (*ResumeRegionLinkResponse, error)
 	// Returns a link's health and backlog.
 	//
@@ -364,13 +348,9 @@ func (c *regionLinksClient) GetRegionAcceptanceStatus(ctx context.Context, in *G
 //     events, these are retried at most 8 minutes apart, and the other events go on.
 //   - `UNAVAILABLE`: the receiver lacks a majority, disk space, the bus's key or a working audit log.
 //
-// To keep all other regions out of an account, deny `events:PutEvents` in a resource control policy with the condition
-// `"Null": {"bascule:SourceRegion": "false"}`.
-//
-// A change of a link redirects the events that forwarders send through it, so the caller must not be denied reading
-// their buses. This includes buses of other accounts, for which only the caller's identity policies are evaluated.
-//
 // The receiver recognizes a repeated event only among the last 65,536 that one forwarder sent from one shard group.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type RegionLinksServer interface {
 	// Creates a link. It sends nothing until the other region has redeemed a token for it.
 	//
@@ -379,16 +359,10 @@ type RegionLinksServer interface {
 	// sends nothing. An event that came from another region becomes a dead letter with `THIRD_REGION_HOP_DETECTED`.
 	//
 	// The clocks of the two regions must differ by less than a day. The regions can be upgraded independently.
-	//
-	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
-	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
-	// only the caller's own policies count.
 	CreateRegionLink(context.Context, *CreateRegionLinkRequest) (*CreateRegionLinkResponse, error)
 	// Returns a link.
 	DescribeRegionLink(context.Context, *DescribeRegionLinkRequest) (*DescribeRegionLinkResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The pairing stays.
-	//
-	// The caller must not be denied read access to any bus that sends to the region.
 	UpdateRegionLink(context.Context, *UpdateRegionLinkRequest) (*UpdateRegionLinkResponse, error)
 	// Revokes a link and forgets its pairing. Events for its forwarders wait for a new link, for up to 14 days.
 	DeleteRegionLink(context.Context, *DeleteRegionLinkRequest) (*DeleteRegionLinkResponse, error)
@@ -396,16 +370,10 @@ type RegionLinksServer interface {
 	ListRegionLinks(context.Context, *ListRegionLinksRequest) (*ListRegionLinksResponse, error)
 	// Returns a token that pairs the link once, within 24 hours. It replaces an unused token. An existing pairing goes
 	// on until the new token is used.
-	//
-	// The caller needs read access to every bus that sends to the region. With the cluster setting `require_read_access`,
-	// that access needs an `Allow`, unless the caller may change the sender's own setting. For buses of other accounts,
-	// only the caller's own policies count.
 	IssueRegionLinkToken(context.Context, *IssueRegionLinkTokenRequest) (*IssueRegionLinkTokenResponse, error)
 	// Stops sending. Events wait, and still age. To stop their ageing, pause the forwarder's target instead.
 	PauseRegionLink(context.Context, *PauseRegionLinkRequest) (*PauseRegionLinkResponse, error)
 	// Ends a pause.
-	//
-	// The caller must not be denied read access to any bus that sends to the region.
 	ResumeRegionLink(context.Context, *ResumeRegionLinkRequest) (*ResumeRegionLinkResponse, error)
 	// Returns a link's health and backlog.
 	//

@@ -38,6 +38,8 @@ const (
 //
 // An account can have 10 unfinished replays, and 1,000 in all. A finished replay keeps its name for 90 days, unless you
 // delete it. A finished dry run is kept for a day.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ReplaysClient interface {
 	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name. If you repeat a dry
 	// run with the same `request_id` after it has ended, the events are counted again.
@@ -63,8 +65,6 @@ type ReplaysClient interface {
 	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
 	//     who may put only some sources or detail types cannot replay an archive.
 	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
-	//   - The caller must not be denied any target that the replay can reach. Limit the replay to the rules that you may
-	//     use.
 	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
 	//
 	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
@@ -77,19 +77,13 @@ type ReplaysClient interface {
 	// Lists the account's replays in order of name.
 	ListReplays(ctx context.Context, in *ListReplaysRequest, opts ...grpc.CallOption) (*ListReplaysResponse, error)
 	// Pauses a replay.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	PauseReplay(ctx context.Context, in *PauseReplayRequest, opts ...grpc.CallOption) (*PauseReplayResponse, error)
 	// Continues a paused replay, or changes the rate limit of a running one. Also needs the permissions that StartReplay
 	// needs on the bus, the archive and the targets.
 	ResumeReplay(ctx context.Context, in *ResumeReplayRequest, opts ...grpc.CallOption) (*ResumeReplayResponse, error)
 	// Stops a replay permanently. Events that were already replayed are still delivered.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	CancelReplay(ctx context.Context, in *CancelReplayRequest, opts ...grpc.CallOption) (*CancelReplayResponse, error)
 	// Deletes a replay that has finished or was cancelled, which frees its name.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	DeleteReplay(ctx context.Context, in *DeleteReplayRequest, opts ...grpc.CallOption) (*DeleteReplayResponse, error)
 }
 
@@ -179,6 +173,8 @@ func (c *replaysClient) DeleteReplay(ctx context.Context, in *DeleteReplayReques
 //
 // An account can have 10 unfinished replays, and 1,000 in all. A finished replay keeps its name for 90 days, unless you
 // delete it. A finished dry run is kept for a day.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ReplaysServer interface {
 	// Starts a replay, which runs in the background. It replaces a finished dry run of the same name. If you repeat a dry
 	// run with the same `request_id` after it has ended, the events are counted again.
@@ -204,8 +200,6 @@ type ReplaysServer interface {
 	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
 	//     who may put only some sources or detail types cannot replay an archive.
 	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
-	//   - The caller must not be denied any target that the replay can reach. Limit the replay to the rules that you may
-	//     use.
 	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
 	//
 	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
@@ -218,19 +212,13 @@ type ReplaysServer interface {
 	// Lists the account's replays in order of name.
 	ListReplays(context.Context, *ListReplaysRequest) (*ListReplaysResponse, error)
 	// Pauses a replay.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	PauseReplay(context.Context, *PauseReplayRequest) (*PauseReplayResponse, error)
 	// Continues a paused replay, or changes the rate limit of a running one. Also needs the permissions that StartReplay
 	// needs on the bus, the archive and the targets.
 	ResumeReplay(context.Context, *ResumeReplayRequest) (*ResumeReplayResponse, error)
 	// Stops a replay permanently. Events that were already replayed are still delivered.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	CancelReplay(context.Context, *CancelReplayRequest) (*CancelReplayResponse, error)
 	// Deletes a replay that has finished or was cancelled, which frees its name.
-	//
-	// A `Deny` of `events:StartReplay` on the bus or the archive refuses the call.
 	DeleteReplay(context.Context, *DeleteReplayRequest) (*DeleteReplayResponse, error)
 	mustEmbedUnimplementedReplaysServer()
 }

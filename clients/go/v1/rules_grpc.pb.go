@@ -36,6 +36,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages rules and tests patterns.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type RulesClient interface {
 	// Creates or replaces a rule. Omitted fields are cleared, but targets are kept. A rule needs a pattern, a schedule or
 	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, or LIMIT_EXCEEDED beyond the bus's rule quota (300 by
@@ -71,9 +73,8 @@ type RulesClient interface {
 	// Some changes need more permissions:
 	//
 	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
-	//     needs for each target. A `Deny` of `iam:PassRole` on the old role refuses removing or replacing that role.
+	//     needs for each target.
 	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
-	//   - A caller who is denied `events:PutEvents` for the event of a scheduled rule can store that rule only as disabled.
 	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
 	//     invoke it.
 	PutRule(ctx context.Context, in *PutRuleRequest, opts ...grpc.CallOption) (*PutRuleResponse, error)
@@ -82,10 +83,6 @@ type RulesClient interface {
 	// Lists the rules of a bus in order of name.
 	ListRules(ctx context.Context, in *ListRulesRequest, opts ...grpc.CallOption) (*ListRulesResponse, error)
 	// Lets a rule match again. Succeeds when it is enabled already.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of `events:PutEvents` for the event of a scheduled rule refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for one of the rule's targets refuses the call.
 	EnableRule(ctx context.Context, in *EnableRuleRequest, opts ...grpc.CallOption) (*EnableRuleResponse, error)
 	// Stops a rule from matching; events that it matched before are still delivered.
 	DisableRule(ctx context.Context, in *DisableRuleRequest, opts ...grpc.CallOption) (*DisableRuleResponse, error)
@@ -199,6 +196,8 @@ func (c *rulesClient) TryPattern(ctx context.Context, in *TryPatternRequest, opt
 // for forward compatibility.
 //
 // Manages rules and tests patterns.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type RulesServer interface {
 	// Creates or replaces a rule. Omitted fields are cleared, but targets are kept. A rule needs a pattern, a schedule or
 	// both. Fails with EVENT_PATTERN_INVALID, SCHEDULE_INVALID, or LIMIT_EXCEEDED beyond the bus's rule quota (300 by
@@ -234,9 +233,8 @@ type RulesServer interface {
 	// Some changes need more permissions:
 	//
 	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
-	//     needs for each target. A `Deny` of `iam:PassRole` on the old role refuses removing or replacing that role.
+	//     needs for each target.
 	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
-	//   - A caller who is denied `events:PutEvents` for the event of a scheduled rule can store that rule only as disabled.
 	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
 	//     invoke it.
 	PutRule(context.Context, *PutRuleRequest) (*PutRuleResponse, error)
@@ -245,10 +243,6 @@ type RulesServer interface {
 	// Lists the rules of a bus in order of name.
 	ListRules(context.Context, *ListRulesRequest) (*ListRulesResponse, error)
 	// Lets a rule match again. Succeeds when it is enabled already.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of `events:PutEvents` for the event of a scheduled rule refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for one of the rule's targets refuses the call.
 	EnableRule(context.Context, *EnableRuleRequest) (*EnableRuleResponse, error)
 	// Stops a rule from matching; events that it matched before are still delivered.
 	DisableRule(context.Context, *DisableRuleRequest) (*DisableRuleResponse, error)

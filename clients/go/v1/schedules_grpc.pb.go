@@ -51,6 +51,8 @@ const (
 // Reading the history of runs needs `bascule:ReadEventHistory` on the group. Seeing their input, and errors that quote
 // it, also needs `bascule:GetEvent` on the group. In calls for the history and for dead letters, give
 // `schedule-group/NAME` as the name of the bus.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type SchedulesClient interface {
 	// Creates a schedule. Its name must be unique in its group. A recurring schedule that would never run is refused,
 	// unless it is disabled.
@@ -66,14 +68,11 @@ type SchedulesClient interface {
 	// only if the expression, the time zone, a date, the window or the state changes. `bascule schedule update` reads the
 	// schedule first, so that command also needs `scheduler:GetSchedule`.
 	//
-	// - The call needs the same permissions on the new target and its role as CreateSchedule.
-	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	// The call needs the same permissions on the new target and its role as CreateSchedule.
 	//
 	// If two different updates share a request id, both are applied.
 	UpdateSchedule(ctx context.Context, in *UpdateScheduleRequest, opts ...grpc.CallOption) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
-	//
-	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteSchedule(ctx context.Context, in *DeleteScheduleRequest, opts ...grpc.CallOption) (*DeleteScheduleResponse, error)
 	// Lists schedules in order of group and name. Of a target it shows only the ARN.
 	ListSchedules(ctx context.Context, in *ListSchedulesRequest, opts ...grpc.CallOption) (*ListSchedulesResponse, error)
@@ -84,10 +83,8 @@ type SchedulesClient interface {
 	// Changes a group's description.
 	UpdateScheduleGroup(ctx context.Context, in *UpdateScheduleGroupRequest, opts ...grpc.CallOption) (*UpdateScheduleGroupResponse, error)
 	// Deletes a group with its schedules, which stop running at once. Also needs `scheduler:DeleteSchedule` on
-	// `schedule/GROUP/*`. A deny on a single schedule prevents the deletion. A group with more than 500 schedules, or 4
-	// MiB of inputs, has the state `DELETING` until all are gone. Such a group accepts no changes.
-	//
-	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	// `schedule/GROUP/*`. A group with more than 500 schedules, or 4 MiB of inputs, has the state `DELETING` until all
+	// are gone. Such a group accepts no changes.
 	DeleteScheduleGroup(ctx context.Context, in *DeleteScheduleGroupRequest, opts ...grpc.CallOption) (*DeleteScheduleGroupResponse, error)
 	// Lists the groups in order of name.
 	ListScheduleGroups(ctx context.Context, in *ListScheduleGroupsRequest, opts ...grpc.CallOption) (*ListScheduleGroupsResponse, error)
@@ -219,6 +216,8 @@ func (c *schedulesClient) ListScheduleGroups(ctx context.Context, in *ListSchedu
 // Reading the history of runs needs `bascule:ReadEventHistory` on the group. Seeing their input, and errors that quote
 // it, also needs `bascule:GetEvent` on the group. In calls for the history and for dead letters, give
 // `schedule-group/NAME` as the name of the bus.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type SchedulesServer interface {
 	// Creates a schedule. Its name must be unique in its group. A recurring schedule that would never run is refused,
 	// unless it is disabled.
@@ -234,14 +233,11 @@ type SchedulesServer interface {
 	// only if the expression, the time zone, a date, the window or the state changes. `bascule schedule update` reads the
 	// schedule first, so that command also needs `scheduler:GetSchedule`.
 	//
-	// - The call needs the same permissions on the new target and its role as CreateSchedule.
-	// - A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	// The call needs the same permissions on the new target and its role as CreateSchedule.
 	//
 	// If two different updates share a request id, both are applied.
 	UpdateSchedule(context.Context, *UpdateScheduleRequest) (*UpdateScheduleResponse, error)
 	// Deletes a schedule. Runs that have begun are still delivered.
-	//
-	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
 	DeleteSchedule(context.Context, *DeleteScheduleRequest) (*DeleteScheduleResponse, error)
 	// Lists schedules in order of group and name. Of a target it shows only the ARN.
 	ListSchedules(context.Context, *ListSchedulesRequest) (*ListSchedulesResponse, error)
@@ -252,10 +248,8 @@ type SchedulesServer interface {
 	// Changes a group's description.
 	UpdateScheduleGroup(context.Context, *UpdateScheduleGroupRequest) (*UpdateScheduleGroupResponse, error)
 	// Deletes a group with its schedules, which stop running at once. Also needs `scheduler:DeleteSchedule` on
-	// `schedule/GROUP/*`. A deny on a single schedule prevents the deletion. A group with more than 500 schedules, or 4
-	// MiB of inputs, has the state `DELETING` until all are gone. Such a group accepts no changes.
-	//
-	// A `Deny` on a schedule's current target, or of `iam:PassRole` on its role, refuses the call.
+	// `schedule/GROUP/*`. A group with more than 500 schedules, or 4 MiB of inputs, has the state `DELETING` until all
+	// are gone. Such a group accepts no changes.
 	DeleteScheduleGroup(context.Context, *DeleteScheduleGroupRequest) (*DeleteScheduleGroupResponse, error)
 	// Lists the groups in order of name.
 	ListScheduleGroups(context.Context, *ListScheduleGroupsRequest) (*ListScheduleGroupsResponse, error)

@@ -57,6 +57,8 @@ const (
 // `enum`, and unknown detail types of a known source. An unknown source is reported only if it resembles a known
 // source, or if the pattern nearly fits a schema that names no source. The comparison is skipped if there are more than
 // 1,000 schemas, or if the pattern asks for the events of more than about 100 schemas.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type SchemasClient interface {
 	// Creates a registry.
 	CreateRegistry(ctx context.Context, in *CreateRegistryRequest, opts ...grpc.CallOption) (*CreateRegistryResponse, error)
@@ -100,9 +102,6 @@ type SchemasClient interface {
 	DescribeSchema(ctx context.Context, in *DescribeSchemaRequest, opts ...grpc.CallOption) (*DescribeSchemaResponse, error)
 	// Changes the fields that are present. Another content or type makes a new version, if it is compatible with the
 	// newest one. With `validate_only`, this is the compatibility check.
-	//
-	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
-	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	UpdateSchema(ctx context.Context, in *UpdateSchemaRequest, opts ...grpc.CallOption) (*UpdateSchemaResponse, error)
 	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it. A validator
 	// of another account does not prevent the deletion. All events then fail that validator, even if you create a schema
@@ -115,9 +114,6 @@ type SchemasClient interface {
 	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account
 	// names. If you delete the newest version, the one before it becomes the newest, also for validators that follow the
 	// newest.
-	//
-	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
-	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	DeleteSchemaVersion(ctx context.Context, in *DeleteSchemaVersionRequest, opts ...grpc.CallOption) (*DeleteSchemaVersionResponse, error)
 	// Finds a registry's schemas by keywords. Needs its action on `schema/REGISTRY/*`.
 	SearchSchemas(ctx context.Context, in *SearchSchemasRequest, opts ...grpc.CallOption) (*SearchSchemasResponse, error)
@@ -327,6 +323,8 @@ func (c *schemasClient) CheckEvent(ctx context.Context, in *CheckEventRequest, o
 // `enum`, and unknown detail types of a known source. An unknown source is reported only if it resembles a known
 // source, or if the pattern nearly fits a schema that names no source. The comparison is skipped if there are more than
 // 1,000 schemas, or if the pattern asks for the events of more than about 100 schemas.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type SchemasServer interface {
 	// Creates a registry.
 	CreateRegistry(context.Context, *CreateRegistryRequest) (*CreateRegistryResponse, error)
@@ -370,9 +368,6 @@ type SchemasServer interface {
 	DescribeSchema(context.Context, *DescribeSchemaRequest) (*DescribeSchemaResponse, error)
 	// Changes the fields that are present. Another content or type makes a new version, if it is compatible with the
 	// newest one. With `validate_only`, this is the compatibility check.
-	//
-	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
-	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	UpdateSchema(context.Context, *UpdateSchemaRequest) (*UpdateSchemaResponse, error)
 	// Deletes a schema with all versions. Fails with RESOURCE_IN_USE while a resource of its account uses it. A validator
 	// of another account does not prevent the deletion. All events then fail that validator, even if you create a schema
@@ -385,9 +380,6 @@ type SchemasServer interface {
 	// Deletes one version. Fails with RESOURCE_IN_USE for the only one, and for one that a validator of its account
 	// names. If you delete the newest version, the one before it becomes the newest, also for validators that follow the
 	// newest.
-	//
-	// If a validator follows the schema's newest version, a `Deny` of `events:UpdateEventBus` on its bus refuses adding
-	// or deleting a version. If the validator quarantines, a `Deny` of `bascule:TailEvents` refuses it too.
 	DeleteSchemaVersion(context.Context, *DeleteSchemaVersionRequest) (*DeleteSchemaVersionResponse, error)
 	// Finds a registry's schemas by keywords. Needs its action on `schema/REGISTRY/*`.
 	SearchSchemas(context.Context, *SearchSchemasRequest) (*SearchSchemasResponse, error)

@@ -48,6 +48,8 @@ const (
 //
 // Messages to brokers carry the headers `traceparent`, `tracestate` and `X-Amzn-Trace-Id`, if the event has those
 // values.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ServiceDestinationsClient interface {
 	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist. Its addresses are checked
 	// each time a node connects, not here. That check includes the addresses that a broker names.
@@ -58,9 +60,6 @@ type ServiceDestinationsClient interface {
 	//
 	// Two more cases need permissions:
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
 	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
 	//     destination.
 	CreateServiceDestination(ctx context.Context, in *CreateServiceDestinationRequest, opts ...grpc.CallOption) (*CreateServiceDestinationResponse, error)
@@ -69,16 +68,11 @@ type ServiceDestinationsClient interface {
 	// Changes the fields that are present and leaves the others as they are. Changing more than the description also
 	// needs `bascule:CreateServiceDestination` on the connection.
 	//
-	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
-	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
-	//     the caller may change the sender's own setting.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	// destination.
 	UpdateServiceDestination(ctx context.Context, in *UpdateServiceDestinationRequest, opts ...grpc.CallOption) (*UpdateServiceDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
-	//
-	// A `Deny` of `bascule:CreateServiceDestination` on the connection refuses the call.
 	DeleteServiceDestination(ctx context.Context, in *DeleteServiceDestinationRequest, opts ...grpc.CallOption) (*DeleteServiceDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListServiceDestinations(ctx context.Context, in *ListServiceDestinationsRequest, opts ...grpc.CallOption) (*ListServiceDestinationsResponse, error)
@@ -162,6 +156,8 @@ func (c *serviceDestinationsClient) ListServiceDestinations(ctx context.Context,
 //
 // Messages to brokers carry the headers `traceparent`, `tracestate` and `X-Amzn-Trace-Id`, if the event has those
 // values.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ServiceDestinationsServer interface {
 	// Creates a destination. Fails with RESOURCE_NOT_FOUND if its connection does not exist. Its addresses are checked
 	// each time a node connects, not here. That check includes the addresses that a broker names.
@@ -172,9 +168,6 @@ type ServiceDestinationsServer interface {
 	//
 	// Two more cases need permissions:
 	//
-	//   - If a target, dead-letter setting or delivery log already names the new resource, the caller needs read access to
-	//     every bus, queue and group of schedules that sends there. With the cluster setting `require_read_access`, that
-	//     access needs an `Allow`, unless the caller may change the sender's own setting.
 	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
 	//     destination.
 	CreateServiceDestination(context.Context, *CreateServiceDestinationRequest) (*CreateServiceDestinationResponse, error)
@@ -183,16 +176,11 @@ type ServiceDestinationsServer interface {
 	// Changes the fields that are present and leaves the others as they are. Changing more than the description also
 	// needs `bascule:CreateServiceDestination` on the connection.
 	//
-	//   - To change the address, topic or connection, the caller needs read access to every bus, queue and group of
-	//     schedules that sends there. With the cluster setting `require_read_access`, that access needs an `Allow`, unless
-	//     the caller may change the sender's own setting.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	// destination.
 	UpdateServiceDestination(context.Context, *UpdateServiceDestinationRequest) (*UpdateServiceDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
-	//
-	// A `Deny` of `bascule:CreateServiceDestination` on the connection refuses the call.
 	DeleteServiceDestination(context.Context, *DeleteServiceDestinationRequest) (*DeleteServiceDestinationResponse, error)
 	// Lists the account's destinations in order of name.
 	ListServiceDestinations(context.Context, *ListServiceDestinationsRequest) (*ListServiceDestinationsResponse, error)

@@ -32,6 +32,8 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages the targets of rules. By default, a rule can have five targets. A quota can raise that limit.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type TargetsClient interface {
 	// Adds targets to a rule, replacing any with the same id. Each entry succeeds or fails separately. An ARN in another
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
@@ -66,27 +68,10 @@ type TargetsClient interface {
 	// - Kafka and gRPC: 10 seconds, 4 concurrent calls, and 100 events or 900 KiB per call.
 	// - NATS and RabbitMQ: 10 seconds, no limit on concurrent calls, and a batch size of 100.
 	//
-	// These rules about permissions apply:
-	//
-	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	//   - The caller also needs the permissions in docs/security/target-permissions.md. Where no `Allow` is needed, a
-	//     statement of the target that denies everyone, or everyone but the target's role, applies to the delivery and not
-	//     to the caller. For a key, `kms:ViaService` is the service of the resource that the key encrypts.
-	//   - For a response to findings, the caller must not be denied the response's action on all resources, or on any
-	//     existing user, role or webhook source.
-	//   - If the caller is denied only some events on a target bus, Bascule checks each source and detail type that the
-	//     rule's pattern lists, up to 100 combinations. A field counts as any value if it is absent, has more values, or
-	//     uses an operator such as `prefix`.
-	//   - Only the bus's own account can add a target in AWS. A target that another account adds acts for that account,
-	//     which is the `aws:SourceAccount`. Without a role, and for dead letters, the queue's policy must allow
-	//     `events.amazonaws.com`. A queue of the bus's owner can instead allow the other account to send. Outside the
-	//     adding account, a policy that allows the rule's ARN as `aws:SourceArn` must also name that account as
-	//     `aws:SourceAccount`. Such a target gets no events while either account is closed, or while its account is denied
-	//     `bascule:TailEvents` on the bus or `kms:Decrypt` on the bus's key.
+	// The caller also needs the permissions in docs/security/target-permissions.md. Only the bus's own account can add a
+	// target in AWS.
 	PutTargets(ctx context.Context, in *PutTargetsRequest, opts ...grpc.CallOption) (*PutTargetsResponse, error)
 	// Removes targets from a rule. Their pending deliveries are dropped and counted as cancelled.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	RemoveTargets(ctx context.Context, in *RemoveTargetsRequest, opts ...grpc.CallOption) (*RemoveTargetsResponse, error)
 	// Lists the targets of a rule in order of id.
 	ListTargetsByRule(ctx context.Context, in *ListTargetsByRuleRequest, opts ...grpc.CallOption) (*ListTargetsByRuleResponse, error)
@@ -147,6 +132,8 @@ func (c *targetsClient) ListRuleNamesByTarget(ctx context.Context, in *ListRuleN
 // for forward compatibility.
 //
 // Manages the targets of rules. By default, a rule can have five targets. A quota can raise that limit.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type TargetsServer interface {
 	// Adds targets to a rule, replacing any with the same id. Each entry succeeds or fails separately. An ARN in another
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
@@ -181,27 +168,10 @@ type TargetsServer interface {
 	// - Kafka and gRPC: 10 seconds, 4 concurrent calls, and 100 events or 900 KiB per call.
 	// - NATS and RabbitMQ: 10 seconds, no limit on concurrent calls, and a batch size of 100.
 	//
-	// These rules about permissions apply:
-	//
-	//   - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	//   - The caller also needs the permissions in docs/security/target-permissions.md. Where no `Allow` is needed, a
-	//     statement of the target that denies everyone, or everyone but the target's role, applies to the delivery and not
-	//     to the caller. For a key, `kms:ViaService` is the service of the resource that the key encrypts.
-	//   - For a response to findings, the caller must not be denied the response's action on all resources, or on any
-	//     existing user, role or webhook source.
-	//   - If the caller is denied only some events on a target bus, Bascule checks each source and detail type that the
-	//     rule's pattern lists, up to 100 combinations. A field counts as any value if it is absent, has more values, or
-	//     uses an operator such as `prefix`.
-	//   - Only the bus's own account can add a target in AWS. A target that another account adds acts for that account,
-	//     which is the `aws:SourceAccount`. Without a role, and for dead letters, the queue's policy must allow
-	//     `events.amazonaws.com`. A queue of the bus's owner can instead allow the other account to send. Outside the
-	//     adding account, a policy that allows the rule's ARN as `aws:SourceArn` must also name that account as
-	//     `aws:SourceAccount`. Such a target gets no events while either account is closed, or while its account is denied
-	//     `bascule:TailEvents` on the bus or `kms:Decrypt` on the bus's key.
+	// The caller also needs the permissions in docs/security/target-permissions.md. Only the bus's own account can add a
+	// target in AWS.
 	PutTargets(context.Context, *PutTargetsRequest) (*PutTargetsResponse, error)
 	// Removes targets from a rule. Their pending deliveries are dropped and counted as cancelled.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	RemoveTargets(context.Context, *RemoveTargetsRequest) (*RemoveTargetsResponse, error)
 	// Lists the targets of a rule in order of id.
 	ListTargetsByRule(context.Context, *ListTargetsByRuleRequest) (*ListTargetsByRuleResponse, error)

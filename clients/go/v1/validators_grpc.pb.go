@@ -50,22 +50,18 @@ const (
 // current content as the newest. Between these two steps, validators without a pin use the pinned content. If `apply`
 // is interrupted, run it again. For a schema of another account, write `SchemaVersion: NUMBER` instead of
 // `PinnedSchema`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ValidatorsClient interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
 	//
 	// With a schema, it also needs `schemas:DescribeSchema` on that schema. The bus cannot be deleted before its
 	// validators.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
-	// events.
 	CreateValidator(ctx context.Context, in *CreateValidatorRequest, opts ...grpc.CallOption) (*CreateValidatorResponse, error)
 	// Returns a validator.
 	DescribeValidator(ctx context.Context, in *DescribeValidatorRequest, opts ...grpc.CallOption) (*DescribeValidatorResponse, error)
 	// Changes the fields that are present and leaves the others as they are. With a schema, it also needs
 	// `schemas:DescribeSchema` on that schema.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
-	// events.
 	UpdateValidator(ctx context.Context, in *UpdateValidatorRequest, opts ...grpc.CallOption) (*UpdateValidatorResponse, error)
 	// Deletes a validator. The events that it has quarantined stay.
 	DeleteValidator(ctx context.Context, in *DeleteValidatorRequest, opts ...grpc.CallOption) (*DeleteValidatorResponse, error)
@@ -153,22 +149,18 @@ func (c *validatorsClient) ListValidators(ctx context.Context, in *ListValidator
 // current content as the newest. Between these two steps, validators without a pin use the pinned content. If `apply`
 // is interrupted, run it again. For a schema of another account, write `SchemaVersion: NUMBER` instead of
 // `PinnedSchema`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type ValidatorsServer interface {
 	// Creates a validator. A bus has only one for each pair of source and detail type.
 	//
 	// With a schema, it also needs `schemas:DescribeSchema` on that schema. The bus cannot be deleted before its
 	// validators.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
-	// events.
 	CreateValidator(context.Context, *CreateValidatorRequest) (*CreateValidatorResponse, error)
 	// Returns a validator.
 	DescribeValidator(context.Context, *DescribeValidatorRequest) (*DescribeValidatorResponse, error)
 	// Changes the fields that are present and leaves the others as they are. With a schema, it also needs
 	// `schemas:DescribeSchema` on that schema.
-	//
-	// A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses a validator that quarantines
-	// events.
 	UpdateValidator(context.Context, *UpdateValidatorRequest) (*UpdateValidatorResponse, error)
 	// Deletes a validator. The events that it has quarantined stay.
 	DeleteValidator(context.Context, *DeleteValidatorRequest) (*DeleteValidatorResponse, error)

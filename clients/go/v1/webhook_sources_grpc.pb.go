@@ -45,6 +45,8 @@ const (
 //
 // The audit log records a verified request as a `PutEvents` call by a caller of the type `WebhookSource`. Other
 // requests are only counted, in summaries named `UnverifiedWebhook`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type WebhookSourcesClient interface {
 	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type. A permission
 	// that depends on `events:detail-type` is not enough, because the sender chooses the detail type.
@@ -53,14 +55,8 @@ type WebhookSourcesClient interface {
 	DescribeWebhookSource(ctx context.Context, in *DescribeWebhookSourceRequest, opts ...grpc.CallOption) (*DescribeWebhookSourceResponse, error)
 	// Changes the fields that are present and leaves the others as they are. Also needs `events:PutEvents`, as a creation
 	// does, unless it only pauses the source or changes its description.
-	//
-	//   - A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
-	//   - To move the source to another bus, the caller must not be denied `events:PutEvents` or `bascule:TailEvents` on
-	//     the old bus. With the cluster setting `require_read_access`, the latter needs an `Allow`.
 	UpdateWebhookSource(ctx context.Context, in *UpdateWebhookSourceRequest, opts ...grpc.CallOption) (*UpdateWebhookSourceResponse, error)
 	// Deletes a source and its secrets.
-	//
-	// A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
 	DeleteWebhookSource(ctx context.Context, in *DeleteWebhookSourceRequest, opts ...grpc.CallOption) (*DeleteWebhookSourceResponse, error)
 	// Lists the account's sources in order of name.
 	ListWebhookSources(ctx context.Context, in *ListWebhookSourcesRequest, opts ...grpc.CallOption) (*ListWebhookSourcesResponse, error)
@@ -141,6 +137,8 @@ func (c *webhookSourcesClient) ListWebhookSources(ctx context.Context, in *ListW
 //
 // The audit log records a verified request as a `PutEvents` call by a caller of the type `WebhookSource`. Other
 // requests are only counted, in summaries named `UnverifiedWebhook`.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type WebhookSourcesServer interface {
 	// Creates a source. It also needs `events:PutEvents` on the bus, for that `source` and any detail type. A permission
 	// that depends on `events:detail-type` is not enough, because the sender chooses the detail type.
@@ -149,14 +147,8 @@ type WebhookSourcesServer interface {
 	DescribeWebhookSource(context.Context, *DescribeWebhookSourceRequest) (*DescribeWebhookSourceResponse, error)
 	// Changes the fields that are present and leaves the others as they are. Also needs `events:PutEvents`, as a creation
 	// does, unless it only pauses the source or changes its description.
-	//
-	//   - A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
-	//   - To move the source to another bus, the caller must not be denied `events:PutEvents` or `bascule:TailEvents` on
-	//     the old bus. With the cluster setting `require_read_access`, the latter needs an `Allow`.
 	UpdateWebhookSource(context.Context, *UpdateWebhookSourceRequest) (*UpdateWebhookSourceResponse, error)
 	// Deletes a source and its secrets.
-	//
-	// A `Deny` of `events:UpdateEventBus` on the bus refuses the call.
 	DeleteWebhookSource(context.Context, *DeleteWebhookSourceRequest) (*DeleteWebhookSourceResponse, error)
 	// Lists the account's sources in order of name.
 	ListWebhookSources(context.Context, *ListWebhookSourcesRequest) (*ListWebhookSourcesResponse, error)

@@ -5,7 +5,7 @@
   <parent>
     <groupId>bascule</groupId>
     <artifactId>bascule-parent</artifactId>
-    <version>0.4.0</version>
+    <version>0.5.0</version>
   </parent>
   <artifactId>bascule-stubs</artifactId>
   <description>Messages and gRPC stubs of Bascule's API</description>

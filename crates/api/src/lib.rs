@@ -29,7 +29,7 @@ mod tests;
 
 /// The main API, `bascule.v1`, generated from `proto/bascule/v1`.
 pub mod v1 {
-    #![allow(missing_docs, clippy::all, clippy::too_many_lines, clippy::large_futures)]
+    #![allow(missing_docs, clippy::all, clippy::large_futures)]
     tonic::include_proto!("bascule.v1");
 }
 
@@ -43,7 +43,7 @@ pub mod receiver {
 pub mod admin {
     /// The operator API, `bascule.admin.v1`, generated from `proto/bascule/admin/v1`.
     pub mod v1 {
-        #![allow(missing_docs, clippy::all, clippy::too_many_lines, clippy::large_futures)]
+        #![allow(missing_docs, clippy::all, clippy::large_futures)]
         tonic::include_proto!("bascule.admin.v1");
     }
 }
@@ -52,7 +52,7 @@ pub mod admin {
 pub mod iam {
     /// The API for principals, policies and the organization, `bascule.iam.v1`, generated from `proto/bascule/iam/v1`.
     pub mod v1 {
-        #![allow(missing_docs, clippy::all, clippy::too_many_lines, clippy::large_futures)]
+        #![allow(missing_docs, clippy::all, clippy::large_futures)]
         tonic::include_proto!("bascule.iam.v1");
     }
 }
@@ -61,7 +61,7 @@ pub mod iam {
 pub mod peer {
     /// The private node-to-node API, `bascule.peer.v1`, generated from `proto/bascule/peer/v1`.
     pub mod v1 {
-        #![allow(missing_docs, clippy::all, clippy::too_many_lines, clippy::large_futures)]
+        #![allow(missing_docs, clippy::all, clippy::large_futures)]
         tonic::include_proto!("bascule.peer.v1");
     }
 }

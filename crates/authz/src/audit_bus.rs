@@ -33,10 +33,7 @@ pub(super) fn check(
     if !concerns_audit_bus(view, request) || EXEMPT.iter().any(|action| action.eq_ignore_ascii_case(request.action)) {
         return Ok(());
     }
-    let cluster = view.cluster.as_ref().map_or_else(String::new, |cluster| {
-        let scope = &cluster.scope;
-        format!("arn:{}:bascule:{}:{}:cluster/{}", scope.partition(), scope.region(), scope.account(), cluster.id)
-    });
+    let cluster = view.cluster.as_ref().map_or_else(String::new, |cluster| cluster.arn());
     READ_LOG.into_iter().zip(["*", cluster.as_str()]).try_for_each(|(action, arn)| {
         let read = AuthzRequest { action, arn, on: ResourceRef::Nothing, tags: &[], keys: &[], ..*request };
         require(view, caller, &read, requirement, observe).map_err(|mut denial| {

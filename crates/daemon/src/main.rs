@@ -52,7 +52,6 @@ mod telemetry;
 mod trust;
 
 /// Uses jemalloc because events are too large for the C library's per-thread cache. RocksDB uses it too.
-#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 

@@ -6,16 +6,16 @@
 
 pub mod export;
 pub mod groups;
+pub mod line;
 pub mod metrics;
+pub mod output;
+mod repeats;
 
 use std::io::IsTerminal;
 use std::panic::PanicHookInfo;
 use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::Clock;
-use bascule_telemetry::log_line::LineFormatter;
-use bascule_telemetry::log_output::{self, LogOutput};
-use bascule_telemetry::log_repeats::{LOG_REPEATS_PERIOD_MS, RepeatLimit};
 use tracing::Level;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::{FilterExt, Targets};
@@ -23,6 +23,9 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, fmt, reload};
 
+use self::line::LineFormatter;
+use self::output::LogOutput;
+use self::repeats::{LOG_REPEATS_PERIOD_MS, RepeatLimit};
 use crate::config::settings::{LogFormat, LoggingConfig};
 use crate::limits::PANIC_LIMIT_CHARS;
 
@@ -75,7 +78,7 @@ pub fn report_last_missing_lines() {
 }
 
 fn report_lines_missing_for(age_ms: u64) {
-    log_output::report_dropped();
+    output::report_dropped();
     if let Some(repeats) = REPEATS.get() {
         repeats.report(age_ms);
     }

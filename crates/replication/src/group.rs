@@ -4,6 +4,7 @@
 //! Out: state machine replies once applied locally, the current leader and its lease, and replication progress.
 //! Never: decides which nodes should be members.
 
+mod apply_backlog;
 mod backup;
 mod early_election;
 mod inbound;
@@ -19,8 +20,9 @@ use std::time::Duration;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal, InitializeError, RaftError};
 use openraft::impls::ProgressResponder;
-use openraft::metrics::RaftServerMetrics;
+use openraft::metrics::{RaftServerMetrics, WaitError};
 use openraft::{Instant, Raft, RaftMetrics, ReadPolicy, SnapshotPolicy};
+use parking_lot::Mutex;
 
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_ports::shard_observer::ShardObserver;
@@ -96,6 +98,7 @@ pub struct Group {
     stop_gate: Arc<StopGate>,
     transfers: Arc<Transfers>,
     stalls: Arc<stalls::StallState>,
+    apply_backlog: Arc<Mutex<apply_backlog::ApplyBacklog>>,
 }
 
 impl Group {
@@ -130,6 +133,7 @@ impl Group {
             stop_gate,
             transfers,
             stalls: Arc::default(),
+            apply_backlog: Arc::default(),
         })
     }
 
@@ -203,9 +207,10 @@ impl Group {
     /// Fails if this node is not the leader within `limit`.
     pub async fn wait_for_leadership(&self, node: NodeId, limit: Duration) -> Result<u64, StartError> {
         let leads = self.raft.wait(Some(limit)).current_leader(node.0, "leading").await;
-        leads.map_err(|error| stopped(self.id, &error))?;
+        leads.map_err(|error| stopped(self.id, &wait_failure(&error, "become the leader", limit)))?;
         // The new term's blank entry is applied after all previously committed entries.
-        self.raft.wait_for_recovery(Some(limit)).await.map_err(|error| stopped(self.id, &error))?;
+        let recovered = self.raft.wait_for_recovery(Some(limit)).await;
+        recovered.map_err(|error| stopped(self.id, &wait_failure(&error, "apply its log", limit)))?;
         self.term().ok_or_else(|| StartError::Stopped {
             group: self.id,
             why: "this node lost leadership right after the election".to_owned(),
@@ -357,17 +362,22 @@ impl Group {
     /// Fails if the entries are not applied within `limit`.
     pub async fn applied(&self, index: u64, limit: Duration) -> Result<(), ProposeError> {
         let waited = self.raft.wait(Some(limit)).applied_index_at_least(Some(index), "read").await;
-        let behind = |why: openraft::metrics::WaitError| ProposeError::Unknown { group: self.id, why: why.to_string() };
-        waited.map(drop).map_err(behind)
+        waited.map(drop).map_err(|error| {
+            let why = wait_failure(&error, &format!("apply the log up to entry {index}"), limit);
+            ProposeError::Unknown { group: self.id, why }
+        })
     }
 
-    /// Waits for the next change of the group's state. Never returns if the group has stopped.
+    /// Waits for the next change of this node's role, its vote or the members. Never returns if the group has stopped.
     pub async fn changed(&self) {
         let mut metrics = self.raft.server_metrics();
-        // A cloned receiver inherits unseen changes. Mark them as seen, or the wait would return immediately.
-        drop(metrics.borrow_and_update());
-        if metrics.changed().await.is_err() {
-            std::future::pending::<()>().await;
+        // On a follower, the metrics also change with every request of the leader.
+        let state = |now: &RaftServerMetrics<Types>| (now.state, now.vote, *now.membership_config.log_id());
+        let before = state(&metrics.borrow_and_update());
+        while state(&metrics.borrow_and_update()) == before {
+            if metrics.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
         }
     }
 
@@ -454,7 +464,17 @@ fn stopped(group: GroupId, why: &impl ToString) -> StartError {
     StartError::Stopped { group, why: why.to_string() }
 }
 
-/// Returns how long a Raft heartbeat can be postponed without triggering an election, allowing for openraft's tick.
+/// Explains why this node did not reach `goal`. The error's own text lists all metrics of the group, with the address of
+/// each member, which callers must not see.
+fn wait_failure(error: &WaitError, goal: &str, limit: Duration) -> String {
+    match error {
+        WaitError::Timeout(..) => format!("this node did not {goal} within {} ms", limit.as_millis()),
+        WaitError::ShuttingDown => "the group stopped".to_owned(),
+    }
+}
+
+/// Returns how long a Raft heartbeat can be postponed without triggering an election. A quarter of the interval is left
+/// for timers that fire late.
 fn heartbeat_min_interval(timing: Timing) -> Option<u64> {
     let Timing { heartbeat_ms, election_min_ms, .. } = timing;
     let room_ms = election_min_ms.saturating_sub(heartbeat_ms + heartbeat_ms.div_ceil(4) + 1);
@@ -468,7 +488,8 @@ fn config(group: GroupId, timing: Timing) -> Result<openraft::Config, StartError
         election_timeout_min: timing.election_min_ms,
         election_timeout_max: timing.election_max_ms,
         enable_pre_vote: Some(true),
-        // Longer than a lease plus an election, so that a slow majority is not mistaken for a lost one.
+        // A leader whose lease has ended is silent for this long, so that the followers that still hear it can elect
+        // another. That takes a lease and an election timeout.
         quorum_loss_probe_interval: Some(2 * timing.election_max_ms + timing.heartbeat_ms),
         // A restarted leader must be elected again, because rows can lag behind the log after a crash.
         enable_leader_restore: Some(false),

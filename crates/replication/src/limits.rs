@@ -20,6 +20,8 @@ pub const GROUP_WAITING_LIMIT_CALLS: usize = 8_192;
 pub const QUEUED_LIMIT_MS: u64 = 2_000;
 /// Size of the in-memory cache of each group's newest log entries.
 pub const RECENT_LIMIT_BYTES: usize = 2 * 1_048_576;
+/// A follower takes no more entries of a group while about this much is committed but not applied.
+pub const UNAPPLIED_LIMIT_BYTES: usize = 32 * 1_048_576;
 /// Maximum log entries in flight per group. An entry for commands that did not fit into the batch is not counted. The
 /// next batch accumulates meanwhile. Each entry has a fixed overhead, so fewer, larger entries are cheaper.
 pub const GROUP_OPEN_LIMIT_ENTRIES: usize = 1;
@@ -32,8 +34,10 @@ pub const BATCH_WAIT_MIN_EVENTS: usize = 16;
 pub const BATCH_WAIT_LIMIT_US: u64 = 500;
 /// How long a shard leader waits for new entries before it tells a follower only of a commit.
 pub const COMMIT_DELAY_MS: u64 = 10;
-/// Pause after a failure to open an append stream.
-pub const APPEND_PAUSE_MS: u64 = 50;
+/// How many times the usual timeout a follower gets to confirm entries, once it has missed that timeout.
+pub const SLOW_FOLLOWER_FACTOR_TIMES: u32 = 3;
+/// How long it keeps the longer timeout after its last slow response.
+pub const SLOW_FOLLOWER_MEMORY_MS: u64 = 10_000;
 /// How long a stopping group waits for interrupted peer RPCs to release its Raft core.
 pub const STOP_GATE_LIMIT_MS: u64 = 100;
 /// How long a proposal waits while too many are in flight. It is then refused, with nothing written, while a put

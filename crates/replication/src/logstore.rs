@@ -179,6 +179,10 @@ impl RaftLogReader<Types> for LogStore {
             let Some(last) = more.last() else { break };
             from = last.log_id.index() + 1;
             entries.extend(more);
+            if from < to {
+                // A long read must not delay the heartbeats of other groups.
+                tokio::task::yield_now().await;
+            }
         }
         Ok(entries)
     }

@@ -7,6 +7,7 @@
 mod commit_delay;
 mod heartbeat_stream;
 mod request_activity;
+mod response_limit;
 mod transfers;
 
 use std::future::Future;
@@ -19,8 +20,8 @@ use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError
 use openraft::network::v2::RaftNetworkV2;
 use openraft::network::{RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+    VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory};
 
@@ -32,13 +33,14 @@ use bascule_statemachine::ports::tables::TableError;
 
 use self::heartbeat_stream::HeartbeatStream;
 use self::request_activity::RequestActivity;
+use self::response_limit::ResponseLimit;
 pub(crate) use self::transfers::Transfers;
 use crate::counters::GroupCounters;
 use crate::encode::{self, EncodeError};
 use crate::leases::Leases;
-use crate::limits::{APPEND_PAUSE_MS, SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
+use crate::limits::{SNAPSHOT_LIMIT_BREAKS, SNAPSHOT_PAUSE_MS};
 use crate::peers::{PeerError, PeerStream, Peers};
-use crate::raft::{Peer, Types, Vote};
+use crate::raft::{LogId, Peer, Types, Vote};
 use crate::runtime;
 use crate::snapshot::{GroupSnapshot, PinnedRows, SnapshotRows};
 use crate::stop_gate::StopGate;
@@ -100,7 +102,14 @@ impl RaftNetworkAdapter {
     }
 
     fn connect(&self, target: NodeId, snapshot: Option<Arc<NodeId>>) -> RaftConnection {
-        RaftConnection { network: self.clone(), target, heartbeats: HeartbeatStream::default(), _snapshot: snapshot }
+        RaftConnection {
+            network: self.clone(),
+            target,
+            heartbeats: HeartbeatStream::default(),
+            _snapshot: snapshot,
+            attempted: None,
+            response_limit: Arc::new(ResponseLimit::new(self.append_limit)),
+        }
     }
 }
 
@@ -123,11 +132,23 @@ pub struct RaftConnection {
     network: RaftNetworkAdapter,
     target: NodeId,
     heartbeats: HeartbeatStream,
+    response_limit: Arc<ResponseLimit>,
     /// Keeps a snapshot registered in [`Transfers`].
     _snapshot: Option<Arc<NodeId>>,
+    /// The rows of the last attempt to send a snapshot, with their last entry.
+    attempted: Option<(Option<LogId>, PinnedRows)>,
 }
 
 impl RaftConnection {
+    /// Returns the rows to send for a snapshot that ends at `last`.
+    ///
+    /// openraft interrupts a transfer when the lease ends, and pins the rows again. If the group needs this peer for its
+    /// majority, nothing has changed in between. The earlier pin then lets the peer keep what it has received.
+    pub(crate) fn rows_to_send(&mut self, last: Option<LogId>, pinned: PinnedRows) -> PinnedRows {
+        self.attempted.take_if(|(earlier, _)| *earlier != last);
+        self.attempted.get_or_insert((last, pinned)).1.clone()
+    }
+
     async fn within<T>(
         &self,
         limit: Duration,
@@ -143,8 +164,7 @@ impl RaftConnection {
 
     /// Waits for the peer to accept an append stream. Version 0.2.0 does that only once it has the first request.
     ///
-    /// The time before that request does not count. openraft spends it on its backoff, which grows to a second and is
-    /// reset only by a response. With a shorter timeout, no request would ever be sent to this peer again.
+    /// The time before that request does not count, because an idle group has nothing to send.
     async fn wait_until_open<T>(
         &self,
         mut call: PortFuture<'_, Result<T, PeerError>>,
@@ -247,11 +267,11 @@ fn with_response_timeout(
     answers: PeerStream<Result<bascule_api::peer::v1::AppendAnswer, PeerError>>,
     requests: Arc<RequestActivity>,
     connection: (NodeId, NodeId),
-    limit: Duration,
-) -> impl Stream<Item = Result<StreamAppendResult<Types>, RPCError<Types>>> {
+    response_limit: Arc<ResponseLimit>,
+) -> impl Stream<Item = Result<AppendResult<Types>, RPCError<Types>>> {
     let (node, target) = connection;
     stream::unfold(Some((answers, 0_u64)), move |state| {
-        let requests = Arc::clone(&requests);
+        let (requests, response_limit) = (Arc::clone(&requests), Arc::clone(&response_limit));
         async move {
             let (mut answers, mut came) = state?;
             loop {
@@ -259,7 +279,13 @@ fn with_response_timeout(
                     return Some((Err(NetworkError::from_string("the stream made no progress").into()), None));
                 }
                 let was_idle = requests.sent() == came;
-                let next = match tokio::time::timeout(limit, answers.next()).await {
+                let began = runtime::now();
+                let limit = response_limit.at(began);
+                let next = tokio::time::timeout(limit, answers.next()).await;
+                if !was_idle {
+                    response_limit.waited(began, runtime::now());
+                }
+                let next = match next {
                     // A request that was sent during this wait has not had its full time yet.
                     Err(_) if was_idle && requests.probe() => continue,
                     Err(_) => {
@@ -287,25 +313,17 @@ impl RaftNetworkV2<Types> for RaftConnection {
         &mut self,
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        let input = stream::once(async move { request }).boxed();
-        let mut answers = RaftNetworkV2::stream_append(self, input, option).await?;
-        match answers.next().await {
-            Some(Ok(Ok(_))) => Ok(AppendEntriesResponse::Success),
-            Some(Ok(Err(openraft::raft::StreamAppendError::Conflict(_)))) => Ok(AppendEntriesResponse::Conflict),
-            Some(Ok(Err(openraft::raft::StreamAppendError::HigherVote(vote)))) => {
-                Ok(AppendEntriesResponse::HigherVote(vote))
-            }
-            Some(Err(error)) => Err(error),
-            None => Err(NetworkError::from_string("the peer closed the stream without a response").into()),
-        }
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let mut answers = RaftNetworkV2::stream_append(self, stream::iter([request]), option).await?;
+        let closed = || Err(NetworkError::from_string("the peer closed the stream without a response").into());
+        answers.next().await.unwrap_or_else(closed)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         _: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
@@ -317,9 +335,9 @@ impl RaftNetworkV2<Types> for RaftConnection {
             {
                 let open = |requests| self.network.peers.append(self.target, requests);
                 let call = self.heartbeats.send(self.target, wire::append(group, request), open);
-                // openraft logs an error if a heartbeat succeeds after the core has stopped.
+                // openraft never cancels a heartbeat, and sends the next only after this one has ended.
                 let call = self.network.stop_gate.call(self.target, call);
-                let answer = self.within(limit, RPCTypes::AppendEntries, call).await?;
+                let answer = self.within(limit / 2, RPCTypes::AppendEntries, call).await?;
                 return Ok(
                     stream::iter([wire::read_appended(answer).map_err(|error| invalid_response(&error))]).boxed()
                 );
@@ -331,14 +349,13 @@ impl RaftNetworkV2<Types> for RaftConnection {
             let (requests, activity) = RequestActivity::observe(requests);
             self.network.transfers.opened(self.target, &activity);
             let call = self.network.peers.append(self.target, requests);
-            let opened = self.wait_until_open(call, &activity).await;
-            // openraft backs off only while the request stream is polled, so it would retry this failure at once.
-            if opened.is_err() {
-                tokio::time::sleep(Duration::from_millis(APPEND_PAUSE_MS)).await;
-            }
-            let answers = opened?;
-            let answers: BoxStream<'s, _> =
-                Box::pin(with_response_timeout(answers, activity, (self.network.node, self.target), limit));
+            let answers = self.wait_until_open(call, &activity).await?;
+            let answers: BoxStream<'s, _> = Box::pin(with_response_timeout(
+                answers,
+                activity,
+                (self.network.node, self.target),
+                Arc::clone(&self.response_limit),
+            ));
             Ok(answers)
         })
     }
@@ -373,6 +390,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
                 Unreachable::from_string("cannot forward a snapshot that was received from another node").into(),
             ));
         };
+        let rows = self.rows_to_send(snapshot.meta.last_log_id, rows);
         let head = SnapshotHead {
             group: self.network.group.0,
             vote: Some(wire::vote(&vote)),
@@ -434,7 +452,12 @@ mod tests {
         let late = stream::once(tokio::time::sleep(Duration::from_millis(990))).chain(stream::pending());
         let (requests, activity) = RequestActivity::observe(Box::pin(late));
         tokio::spawn(requests.count());
-        let answers = with_response_timeout(Box::pin(stream::pending()), activity, (NodeId(1), NodeId(2)), limit);
+        let answers = with_response_timeout(
+            Box::pin(stream::pending()),
+            activity,
+            (NodeId(1), NodeId(2)),
+            Arc::new(ResponseLimit::new(limit)),
+        );
         let mut answers = Box::pin(answers);
         assert!(tokio::time::timeout(Duration::from_millis(990), answers.next()).await.is_err());
         let start = runtime::now();
@@ -461,7 +484,12 @@ mod tests {
             tokio::spawn(transport(requests));
             tokio::task::yield_now().await;
             let answers = Box::pin(stream::iter([Ok(wire::appended(&Ok(None)))]).chain(stream::pending()));
-            let mut answers = Box::pin(with_response_timeout(answers, activity, (NodeId(1), NodeId(2)), limit));
+            let mut answers = Box::pin(with_response_timeout(
+                answers,
+                activity,
+                (NodeId(1), NodeId(2)),
+                Arc::new(ResponseLimit::new(limit)),
+            ));
             assert!(matches!(answers.next().await, Some(Ok(Ok(None)))), "{case}");
             let start = runtime::now();
             let next = tokio::time::timeout(100 * limit, answers.next()).await;
@@ -481,8 +509,8 @@ mod tests {
             ("there is no connection", false, false, (false, 100)),
         ] {
             let start = runtime::now();
-            let backoff = stream::once(tokio::time::sleep(Duration::from_millis(1_050)));
-            let (mut requests, activity) = RequestActivity::observe(Box::pin(backoff));
+            let late = stream::once(tokio::time::sleep(Duration::from_millis(1_050)));
+            let (mut requests, activity) = RequestActivity::observe(Box::pin(late));
             let call = Box::pin(async move {
                 if connects {
                     requests.next().await;
@@ -495,16 +523,5 @@ mod tests {
             let is_open = connection.wait_until_open(call, &activity).await.is_ok();
             assert_eq!((is_open, (runtime::now() - start).as_millis()), expected, "{case}");
         }
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn unreachable_peer_is_not_retried_in_a_busy_loop() {
-        let limit = Duration::from_secs(1);
-        let network = RaftNetworkAdapter::new(Arc::new(NoPeers), GroupId(1), NodeId(1), limit, Arc::default());
-        let mut connection = network.connect(NodeId(2), None);
-        let start = runtime::now();
-        let opened = RaftNetworkV2::stream_append(&mut connection, stream::pending(), RPCOption::new(limit)).await;
-        assert!(opened.is_err());
-        assert_eq!(runtime::now() - start, Duration::from_millis(APPEND_PAUSE_MS));
     }
 }

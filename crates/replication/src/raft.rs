@@ -59,12 +59,12 @@ pub type LogId = openraft::LogId<CommittedLeader>;
 /// A vote.
 pub type Vote = openraft::impls::Vote<LeaderId<u64, u64>>;
 /// An entry's payload.
-pub type Payload = openraft::EntryPayload<Proposal, u64, Peer>;
+pub type Payload = openraft::EntryPayload<Proposal, Membership>;
 /// A log entry.
 pub type Entry = openraft::Entry<CommittedLeader, Payload>;
 /// A group's members.
 pub type Membership = openraft::Membership<u64, Peer>;
 /// A membership with the log id that set it.
-pub type StoredMembership = openraft::StoredMembership<CommittedLeader, u64, Peer>;
+pub type StoredMembership = openraft::StoredMembership<CommittedLeader, Membership>;
 /// A snapshot's metadata.
-pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeader, u64, Peer>;
+pub type SnapshotMeta = openraft::storage::SnapshotMeta<CommittedLeader, Membership>;

@@ -4,7 +4,6 @@
 //! Out: their Tokio equivalents.
 //! Never: seeded randomness in production.
 
-mod ticks;
 mod watch;
 
 use std::cell::Cell;
@@ -14,10 +13,8 @@ use std::time::Duration;
 
 use openraft::OptionalSend;
 use openraft::async_runtime::AsyncRuntime;
-use openraft::impls::TokioRuntime;
+use openraft_rt_tokio::TokioRuntime;
 use rand::TryRng;
-
-use crate::group::Timing;
 
 thread_local! {
     /// Thread-local, because openraft obtains its generator through a function without arguments.
@@ -27,13 +24,6 @@ thread_local! {
 /// Seeds openraft's randomness on this thread, for simulations. Without a seed, system randomness is used.
 pub fn seed_thread(seed: u64) {
     SEED.set(Some(seed));
-}
-
-/// Makes the timers of all groups in this process expire together. Only the first call has an effect.
-///
-/// Do not call it in a process with several nodes: if their ticks coincided, they would split votes more often.
-pub fn align_ticks(timing: Timing) {
-    ticks::align(timing, openraft::Instant::now());
 }
 
 /// Reads the clock that openraft uses for leases. It stops while the machine is suspended.
@@ -101,7 +91,7 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        TokioRuntime::sleep_until(ticks::aligned(deadline, openraft::Instant::now()))
+        TokioRuntime::sleep_until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {

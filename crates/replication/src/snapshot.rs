@@ -19,10 +19,10 @@ use bascule_statemachine::ports::tables::{AppliedState, TableError};
 
 use crate::encode;
 use crate::limits::PARTIAL_SNAPSHOT_LIMIT_TIMES;
-use crate::raft::{CommittedLeader, LogId, Peer, SnapshotMeta, StoredMembership, Types};
+use crate::raft::{CommittedLeader, LogId, Membership, SnapshotMeta, StoredMembership, Types};
 
 /// openraft's snapshot type for a group.
-pub type GroupSnapshot = Snapshot<CommittedLeader, u64, Peer, SnapshotRows>;
+pub type GroupSnapshot = Snapshot<CommittedLeader, Membership, SnapshotRows>;
 
 /// The rows of a snapshot.
 pub enum SnapshotRows {
@@ -35,6 +35,7 @@ pub enum SnapshotRows {
 }
 
 /// Local rows that stay pinned until this value and all readers are dropped.
+#[derive(Clone)]
 pub struct PinnedRows {
     /// The snapshot's sequence number for this group on this node, counted from startup.
     pub(crate) number: u64,

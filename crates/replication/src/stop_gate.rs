@@ -1,7 +1,6 @@
 //! Ends the peer RPCs of a group before its Raft core stops.
 //!
-//! openraft cannot tell a clean stop from a failure: if an RPC outlives the core, it logs an error, and it may end an
-//! append stream as if all requests had been handled.
+//! openraft cannot tell a clean stop from a failure: if an RPC outlives the core, it logs an error.
 
 use std::future::Future;
 use std::sync::Arc;

@@ -89,7 +89,10 @@ impl StoredReplicas {
         let last_term = self.last(group)?.max(applied).map_or(0, |last| last.committed_leader_id().term);
         let voters = membership.get_joint_config().iter().map(|ids| ids.iter().copied().map(NodeId).collect());
         Ok(ReplicaEnd {
-            members: Members { voters: voters.collect(), learners: membership.learner_ids().map(NodeId).collect() },
+            members: Members {
+                voters: voters.collect(),
+                learners: membership.non_write_voter_ids().map(NodeId).collect(),
+            },
             last_index: end.checked_sub(1),
             is_being_repaired: self.term_floors.get(&group).is_some_and(|floor| last_term < *floor),
             unconfirmed_entries: end.saturating_sub(index_after(committed)),

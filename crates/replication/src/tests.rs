@@ -29,6 +29,7 @@ use crate::no_peers::NoPeers;
 use crate::raft::{Entry, LogId, Payload, Peer, Proposal, Types};
 
 mod peers;
+mod repeated_snapshot;
 mod slow_disk;
 mod stop;
 
@@ -428,6 +429,16 @@ async fn proposal_for_a_past_term_is_not_written() {
     }
     assert_eq!(log.state(GROUP).unwrap().last, last);
     group.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_wait_that_times_out_says_what_did_not_happen() {
+    let group = group_over(&Arc::default(), &MemoryTables::default()).await;
+    let limit = Duration::from_millis(50);
+    let behind = group.applied(7, limit).await.unwrap_err().to_string();
+    assert!(behind.ends_with(": this node did not apply the log up to entry 7 within 50 ms"), "{behind}");
+    let not_elected = group.wait_for_leadership(NODE, limit).await.unwrap_err().to_string();
+    assert!(not_elected.ends_with(": this node did not become the leader within 50 ms"), "{not_elected}");
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 
 use bascule_api::peer::v1 as peer;
@@ -73,22 +73,23 @@ pub(crate) fn read_append(wire: peer::AppendRequest) -> Result<AppendEntriesRequ
 }
 
 /// Converts an append result to its wire format.
-pub(crate) fn appended(result: &StreamAppendResult<Types>) -> peer::AppendAnswer {
+pub(crate) fn appended(result: &AppendResult<Types>) -> peer::AppendAnswer {
     use peer::append_answer::Result as Answer;
     let answer = match result {
         Ok(last) => Answer::Matched(peer::Matched { last: last.as_ref().map(log_id) }),
-        Err(StreamAppendError::Conflict(at)) => Answer::Conflict(log_id(at)),
-        Err(StreamAppendError::HigherVote(higher)) => Answer::Higher(vote(higher)),
+        // Without the hint, the leader finds the end of the common log by a binary search.
+        Err(AppendError::Conflict { log_id: at, hint: _ }) => Answer::Conflict(log_id(at)),
+        Err(AppendError::HigherVote(higher)) => Answer::Higher(vote(higher)),
     };
     peer::AppendAnswer { result: Some(answer) }
 }
 
-pub(crate) fn read_appended(wire: peer::AppendAnswer) -> Result<StreamAppendResult<Types>, EncodeError> {
+pub(crate) fn read_appended(wire: peer::AppendAnswer) -> Result<AppendResult<Types>, EncodeError> {
     use peer::append_answer::Result as Answer;
     Ok(match wire.result.ok_or_else(|| missing("append response"))? {
         Answer::Matched(matched) => Ok(matched.last.map(read_log_id)),
-        Answer::Conflict(at) => Err(StreamAppendError::Conflict(read_log_id(at))),
-        Answer::Higher(higher) => Err(StreamAppendError::HigherVote(read_vote(Some(higher))?)),
+        Answer::Conflict(at) => Err(AppendError::Conflict { log_id: read_log_id(at), hint: None }),
+        Answer::Higher(higher) => Err(AppendError::HigherVote(read_vote(Some(higher))?)),
     })
 }
 
@@ -104,17 +105,26 @@ pub(crate) fn campaign(group: GroupId, request: &VoteRequest<Types>, campaign: V
         group: group.0,
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
         tentative: campaign == VoteKind::PreVote,
     }
 }
 
-pub(crate) fn read_campaign(wire: peer::VoteRequest) -> Result<(VoteRequest<Types>, VoteKind), EncodeError> {
+/// Decodes a vote request for a voter whose own vote is `held`.
+///
+/// The message does not name the leader whose lease a transfer ends. That is the one leader of the term before the
+/// candidate's, so a transfer that arrives late cannot end the lease of a later leader.
+pub(crate) fn read_campaign(
+    wire: peer::VoteRequest,
+    held: Vote,
+) -> Result<(VoteRequest<Types>, VoteKind), EncodeError> {
     let campaign = if wire.tentative { VoteKind::PreVote } else { VoteKind::Vote };
+    let vote = read_vote(wire.vote)?;
+    let follows_that_leader = held.committed && vote.leader_id.term.checked_sub(1) == Some(held.leader_id.term);
     let request = VoteRequest {
-        vote: read_vote(wire.vote)?,
+        vote,
         last_log_id: wire.last.map(read_log_id),
-        leadership_transfer: wire.transfer,
+        leadership_transfer_from: (wire.transfer && follows_that_leader).then_some(held),
     };
     Ok((request, campaign))
 }
@@ -201,8 +211,8 @@ mod tests {
         for answer in [
             Ok(Some(id)),
             Ok(None),
-            Err(StreamAppendError::Conflict(id)),
-            Err(StreamAppendError::HigherVote(Vote::new(4, 2))),
+            Err(AppendError::Conflict { log_id: id, hint: None }),
+            Err(AppendError::HigherVote(Vote::new(4, 2))),
         ] {
             assert_eq!(read_appended(appended(&answer)).unwrap(), answer);
         }
@@ -210,12 +220,29 @@ mod tests {
         let granted = VoteResponse::<Types> { vote: Vote::new(4, 2), vote_granted: true, last_log_id: Some(id) };
         let answer = voted(&granted, Duration::from_micros(1_001));
         assert_eq!((read_voted(answer).unwrap(), answer.lease_left_ms), (granted, 2));
-        for kind in [VoteKind::Vote, VoteKind::PreVote] {
-            let asked =
-                VoteRequest::<Types> { vote: Vote::new(4, 2), last_log_id: Some(id), leadership_transfer: true };
-            assert_eq!(read_campaign(campaign(GroupId(1), &asked, kind)).unwrap(), (asked, kind));
-        }
         let handed = TransferLeaderRequest::<Types>::new(Vote::new_committed(3, 1), 2, Some(id));
         assert_eq!(read_transfer(transfer(GroupId(1), &handed)).unwrap(), handed);
+    }
+
+    #[test]
+    fn transfer_ends_only_the_lease_of_the_term_before() {
+        let leader = Vote::new_committed(3, 1);
+        for (case, sent, held, read) in [
+            ("the voter follows that leader", Some(leader), leader, Some(leader)),
+            ("an ordinary election", None, leader, None),
+            ("the voter follows a later leader", Some(leader), Vote::new_committed(4, 3), None),
+            ("the voter follows an earlier leader", Some(leader), Vote::new_committed(2, 3), None),
+            ("the voter knows no leader", Some(leader), Vote::new(3, 1), None),
+        ] {
+            let request = |from| VoteRequest::<Types> {
+                vote: Vote::new(4, 2),
+                last_log_id: Some(LogId::new_term_index(2, 9)),
+                leadership_transfer_from: from,
+            };
+            for kind in [VoteKind::Vote, VoteKind::PreVote] {
+                let wire = campaign(GroupId(1), &request(sent), kind);
+                assert_eq!(read_campaign(wire, held).unwrap(), (request(read), kind), "{case}");
+            }
+        }
     }
 }

@@ -29,7 +29,7 @@ use crate::ports::propose::ControlChange;
 pub const HIGHEST: u32 = 3;
 
 /// The highest level of any released build. Nothing can be added to this level or a lower one.
-pub const RELEASED: u32 = 2;
+pub const RELEASED: u32 = 3;
 
 /// Something that a node may use only when all nodes understand it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -208,7 +208,7 @@ pub enum Feature {
     RefusalCodes,
     /// A node sets damaged replicas aside and fetches them again, and keeps copies of its small files.
     Repair,
-    /// Stands for anything that was given no feature. No cluster enables it.
+    /// Stands for anything that was given no feature. No cluster enables it. It stays last, so that it counts the others.
     Unassigned,
 }
 
@@ -259,6 +259,7 @@ impl Feature {
             | Self::TargetControls
             | Self::TraceContext
             | Self::WebhookSources => 2,
+            // Release 0.4.0.
             Self::AccountQuotas | Self::AuditAcknowledgements | Self::AutomaticLogGroups | Self::ClusterSettings => 3,
             Self::DeadLetterQueueRedrive | Self::DeadLettersUnlimited | Self::DenyEverywhere => 3,
             Self::EarlyElections | Self::EncryptedQuotations | Self::EnforcedFormats | Self::KafkaLogins => 3,

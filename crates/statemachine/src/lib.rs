@@ -7,10 +7,11 @@
 
 pub mod codec;
 pub mod control;
+pub mod key;
 pub mod level;
 pub mod limits;
+pub mod overlay;
 pub mod ports;
 mod resource_arn;
 pub mod shard;
-
-pub use bascule_tables::{key, overlay, table_ids};
+pub mod table_ids;

@@ -173,14 +173,14 @@ mod tests {
         ];
         for kind in all() {
             let (label, needed) = (kind.label(), kind.feature().level());
-            let is_new = (level::RELEASED + 1..=level::HIGHEST).contains(&needed);
+            let is_new = needed > level::RELEASED && kind.feature().is_enabled_at(level::HIGHEST);
             assert!(
                 is_new
                     || released
                         .iter()
                         .any(|(level, labels)| *level == needed && labels.split(' ').any(|it| it == label)),
                 "released builds cannot deliver to `{label}`: give it a feature of level {}",
-                level::HIGHEST
+                level::RELEASED + 1
             );
         }
     }

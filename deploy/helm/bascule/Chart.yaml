@@ -3,7 +3,7 @@ apiVersion: v2
 name: bascule
 description: A self-hosted event backbone, as one node or as three or more in three zones
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 # For `minDomains` and the label with a pod's index.
 kubeVersion: ">=1.30.0-0"

@@ -294,6 +294,11 @@ async fn cli_and_log_of_0_3_behave_the_same_on_the_current_build() -> Outcome {
     compare_with(Release::V0_3, "releases::commands::cli_and_log_of_0_3_behave_the_same_on_the_current_build").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn cli_and_log_of_0_4_behave_the_same_on_the_current_build() -> Outcome {
+    compare_with(Release::V0_4, "releases::commands::cli_and_log_of_0_4_behave_the_same_on_the_current_build").await
+}
+
 async fn compare_with(release: Release, name: &str) -> Outcome {
     let Some(released) = ReleasedBinaries::of(release, name)? else { return Ok(()) };
     let today = Program::Daemon.find()?;

@@ -40,6 +40,11 @@ fn format_3_is_fully_readable() -> Outcome {
     check("format-3", "format_3_is_fully_readable")
 }
 
+#[test]
+fn format_4_is_fully_readable() -> Outcome {
+    check("format-4", "format_4_is_fully_readable")
+}
+
 /// The folder comes with a script that compares a killed node, a stopped node and a backup with what they held.
 fn check(format: &str, test: &str) -> Outcome {
     let Some(folder) = recorded(format, test)? else { return Ok(()) };

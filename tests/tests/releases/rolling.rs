@@ -126,6 +126,11 @@ async fn three_nodes_upgrade_from_0_3_under_load_with_one_rollback() -> Outcome 
     upgrade(Release::V0_3, "releases::rolling::three_nodes_upgrade_from_0_3_under_load_with_one_rollback").await
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_upgrade_from_0_4_under_load_with_one_rollback() -> Outcome {
+    upgrade(Release::V0_4, "releases::rolling::three_nodes_upgrade_from_0_4_under_load_with_one_rollback").await
+}
+
 async fn upgrade(release: Release, name: &str) -> Outcome {
     let Some(released) = ReleasedBinaries::of(release, name)? else { return Ok(()) };
     let (today, bascule) = (Program::Daemon.find()?, Program::Command.find()?);
@@ -149,7 +154,9 @@ async fn upgrade(release: Release, name: &str) -> Outcome {
     ensure!(code == Some(0), "node {second} is not drained: {said}");
     everybody_works(&nodes, "one-old").await?;
     let (code, said) = cluster(&nodes, first, &bascule, &["upgrade", "finish"])?;
-    ensure!(code == Some(REFUSED), "the upgrade was finished although node {second} is an old one: {said}");
+    let raises_level = release.level < level::HIGHEST;
+    let expected = if raises_level { REFUSED } else { 0 };
+    ensure!(code == Some(expected), "finishing the upgrade while node {second} is an old one: {said}");
     let queue = format!("one-old-{first}");
     let (code, said) = limit_queue(&nodes, first, &queue)?;
     if Feature::QueueSettings.is_enabled_at(release.level) {
@@ -188,7 +195,12 @@ async fn upgrade(release: Release, name: &str) -> Outcome {
         too_late(&mut nodes, first, &released.basculed, &today).await?;
     }
     ensure!(log_format(&nodes, first)? == Some(LogFormat::Segments), "the log does not have the format of level 1");
-    too_late(&mut nodes, first, &released.basculed, &today).await?;
+    if raises_level {
+        too_late(&mut nodes, first, &released.basculed, &today).await?;
+    } else {
+        replace(&mut nodes, first, &released.basculed).await?;
+        everybody_works(&nodes, "back-after-finishing").await?;
+    }
     for number in nodes.numbers() {
         ensure!(nodes.node_mut(number)?.is_running()?, "node {number} has stopped");
     }

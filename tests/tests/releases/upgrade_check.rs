@@ -1,8 +1,8 @@
-//! Tests that `cluster upgrade check` lists what release 0.3.0 stored and the next level decides differently.
+//! Tests that `cluster upgrade check` lists what release 0.3.0 stored and the next level treats differently.
 
 use std::collections::BTreeSet;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::ListUpgradeChangesRequest;
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
@@ -11,7 +11,7 @@ use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, document, trust};
 use bascule_tests::released::{Release, ReleasedBinaries};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::operator::shell::{contains, sh};
 
@@ -128,4 +128,71 @@ async fn changes_are_listed_before_they_take_effect() -> Outcome {
     sh(daemon, "bascule cluster upgrade finish", 0)?;
     contains(&format!("{:?}", router.queued("after", SHOP).await), "bascule:TailEvents")?;
     contains(&sh(daemon, "bascule cluster upgrade check -o table", 0)?, "no change")
+}
+
+/// Returns the last part of the ARN and the text of each change of behavior.
+fn notes(daemon: &Daemon) -> Outcome<Vec<String>> {
+    // Notes alone must not fail a script that was written for an earlier release.
+    let output: Value = serde_json::from_str(&sh(daemon, "bascule cluster upgrade check -o json", 0)?)?;
+    let notes = output["BehaviorChanges"].as_array().with_context(|| output.to_string())?;
+    let line = |it: &Value| Some(format!("{} {}", it["Arn"].as_str()?.rsplit_once(':')?.1, it["Change"].as_str()?));
+    notes.iter().map(|it| line(it).with_context(|| it.to_string())).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn changes_of_behavior_are_named_only_for_what_they_touch() -> Outcome {
+    let name = "changes_of_behavior_are_named_only_for_what_they_touch";
+    let Some(released) = ReleasedBinaries::of(Release::V0_3, name)? else { return Ok(()) };
+    let mut nodes = Nodes::first(&Plan { binary: Some(released.basculed), ways: Ways::Straight, ..Plan::zones(1) })?;
+    nodes.node_mut(1)?.run_program(&Program::Daemon.find()?);
+    nodes.node_mut(1)?.restart()?;
+    let daemon = nodes.node(1)?;
+    let has = |notes: &[String], arn: &str, text: &str| notes.iter().any(|it| it.starts_with(arn) && it.contains(text));
+    let unused = notes(daemon)?;
+    ensure!(has(&unused, "cluster/", "request id"), "{unused:?}");
+    for text in ["compressed", "dead letters", "partitionkey", "share of the disk", "leader", "levels 1 and 2"] {
+        ensure!(!has(&unused, "", text), "{text}: {unused:?}");
+    }
+
+    let principals = TestPrincipals::of(daemon).await?;
+    principals.account("444455556666", "").await?;
+    principals.operator().queued("orders", SHOP).await?;
+    let source = "--bus default --source shop --secret-file secret";
+    for line in [
+        "echo 01234567890123456789 >secret && bascule bus create unchanged && bascule bus create kept".to_owned(),
+        "bascule archive create kept --bus kept".to_owned(),
+        format!("bascule webhook create unsigned-id --preset github {source}"),
+        format!("bascule webhook create unchanged --preset stripe {source}"),
+    ] {
+        sh(daemon, &line, 0)?;
+    }
+    let used = notes(daemon)?;
+    for (arn, text) in [
+        ("event-bus/default", "compressed"),
+        ("event-bus/kept", "compressed"),
+        ("webhook-source/unsigned-id", "two events"),
+        ("cluster/", "dead letters"),
+        ("cluster/", "partitionkey"),
+        ("cluster/", "share of the disk"),
+    ] {
+        ensure!(has(&used, arn, text), "{arn}, {text}: {used:?}");
+    }
+    ensure!(used.iter().all(|it| !it.contains("/unchanged")), "{used:?}");
+    contains(&sh(daemon, "bascule cluster upgrade check -o table", 0)?, "note:")?;
+
+    let (mut request, mut paged) = (ListUpgradeChangesRequest { page_size: 2, ..Default::default() }, 0);
+    loop {
+        let page = principals.operator().session().cluster().list_upgrade_changes(request.clone()).await?.into_inner();
+        ensure!(page.behavior_changes.len() <= 2, "{page:?}");
+        paged += page.behavior_changes.len();
+        request.page_token = page.next_page_token;
+        if request.page_token.is_empty() {
+            break;
+        }
+    }
+    ensure!(paged == used.len(), "{paged} of {used:?}");
+
+    sh(daemon, "bascule cluster upgrade finish", 0)?;
+    assert_eq!(notes(daemon)?, [""; 0]);
+    Ok(())
 }

@@ -1,6 +1,6 @@
 //! Faults of single append streams. The connection stays up, so heartbeats still work.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -22,7 +22,7 @@ pub(crate) enum StreamFault {
     SilentHang,
     /// This request and all later ones lose their entries, and are answered as usual.
     NoProgress,
-    /// The stream ends, but openraft's end of it is kept. That holds a lock, so the replication task hangs forever.
+    /// No stream of this term passes on another entry, as if the replication task hung.
     HungTask,
 }
 
@@ -34,19 +34,23 @@ type Armed = BTreeMap<(GroupId, NodeId), (StreamFault, u32)>;
 
 /// The faults that wait for a stream. Clones share them.
 #[derive(Clone, Default)]
-pub(crate) struct StreamFaults(Arc<Mutex<Armed>>);
+pub(crate) struct StreamFaults {
+    armed: Arc<Mutex<Armed>>,
+    /// The group, follower and term of each `HungTask`.
+    hung: Arc<Mutex<BTreeSet<(u32, NodeId, u64)>>>,
+}
 
 impl StreamFaults {
     pub(crate) fn arm(&self, group: GroupId, follower: NodeId, fault: StreamFault, streams: u32) {
-        self.0.lock().insert((group, follower), (fault, streams));
+        self.armed.lock().insert((group, follower), (fault, streams));
     }
 
     pub(crate) fn disarm(&self) {
-        self.0.lock().clear();
+        self.armed.lock().clear();
     }
 
     fn take(&self, follower: NodeId, request: &AppendRequest) -> Option<StreamFault> {
-        let mut armed = self.0.lock();
+        let mut armed = self.armed.lock();
         let (fault, left) = armed.get_mut(&(GroupId(request.group), follower))?;
         if *fault == StreamFault::FrequentEnds {
             *left = left.checked_sub(1)?;
@@ -68,18 +72,18 @@ impl StreamFaults {
             let Some(open) = &mut requests else { return Poll::Ready(None) };
             let mut request = match open.poll_next_unpin(context) {
                 Poll::Ready(Some(request)) => request,
-                Poll::Pending if fault == Some(StreamFault::HungTask) => {
-                    let kept = requests.take();
-                    tokio::spawn(async move {
-                        std::future::pending::<()>().await;
-                        drop(kept);
-                    });
-                    return Poll::Ready(None);
-                }
                 other => return other,
             };
             if fault.is_none() {
                 (fault, stuck_at) = (faults.take(follower, &request), request.previous);
+            }
+            let task = (request.group, follower, request.vote.map_or(0, |vote| vote.term));
+            if fault == Some(StreamFault::HungTask) {
+                faults.hung.lock().insert(task);
+            }
+            if !request.entries.is_empty() && faults.hung.lock().contains(&task) {
+                fault = Some(StreamFault::SilentHang);
+                return Poll::Pending;
             }
             match fault {
                 Some(StreamFault::CleanEnd) => requests = None,

@@ -37,7 +37,7 @@ const SPAWN: &str = "take `bascule_model::ambient::Spawn`, with a task kind";
 const CHANCE: &str = "take entropy as an argument, or from `bascule_model::ambient`";
 
 /// Replicated code, which must not use collections with an unspecified iteration order.
-const REPLICATED: [&str; 2] = ["crates/statemachine/", "crates/tables/"];
+const REPLICATED: &str = "crates/statemachine/";
 const UNORDERED: &[&str] = &["HashMap", "HashSet"];
 
 /// Code that the simulation runs. The real transport is exempt, since it is never deterministic.
@@ -81,9 +81,7 @@ fn findings(sources: &[Source]) -> Vec<Finding> {
             if let Some((_, advice)) = BANNED.iter().find(|(parts, _)| whole(parts)) {
                 found.push(Finding::new(&source.path, name.line, format!("`{path}`: {advice}")));
             }
-            if REPLICATED.iter().any(|it| source.path.starts_with(it))
-                && UNORDERED.iter().any(|kind| name.holds(&[kind]))
-            {
+            if source.path.starts_with(REPLICATED) && UNORDERED.iter().any(|kind| name.holds(&[kind])) {
                 let text = format!("`{path}` has another order on every replica: use a `BTreeMap` or `BTreeSet`");
                 found.push(Finding::new(&source.path, name.line, text));
             }

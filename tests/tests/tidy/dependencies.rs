@@ -15,8 +15,7 @@ const DEPENDENCIES: &[(&str, &str)] = &[
     ("audit", "statemachine keyring model"),
     ("api", "model"),
     ("egress", "keyring pki model"),
-    ("tables", "model"),
-    ("statemachine", "tables model"),
+    ("statemachine", "model"),
     ("ports", "statemachine model"),
     ("storage", "ports statemachine keyring model"),
     ("replication", "ports statemachine pki api slots model"),
@@ -51,7 +50,7 @@ const BELOW_FEATURES: &str = "handlers ingress permissions targets egress routin
 const FEATURES: &[(&str, &str)] = &[
     ("admin", "archives"),
     ("alarms", ""),
-    ("analysis", "alarms archives audit-logs findings partners"),
+    ("analysis", "alarms archives audit-logs findings partners webhooks"),
     ("archives", "delivery"),
     ("audit-logs", ""),
     ("buses", "partners"),

@@ -59,9 +59,7 @@ const (
 // Every replica publishes the record of a change to the audit bus. These copies become one event if they are published
 // within 24 hours.
 //
-// The permissions to read all accounts' records are also needed for the audit bus's rules, archives and dead letters,
-// but not to describe or list settings. A bus policy cannot grant them to another account. An event that a rule
-// forwards to the audit bus becomes a dead letter.
+// For the permissions on the audit bus, see docs/security/audit-alarms.md#permissions.
 type AuditClient interface {
 	// Returns matching records from all present and former nodes, newest first, each once. If the nodes' copies of a
 	// record differ, all copies are returned. Check `gaps` on every page. It lists the nodes that did not answer within 5
@@ -139,8 +137,6 @@ type AuditClient interface {
 	// Only the first refusal of each role, bus, address and error gets its own record. Repeats become one summary per
 	// node every ten minutes, and a restart loses the open count. The same applies to the failed handshakes of a region
 	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
-	//
-	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
 	//
 	// Events that reach a bus or queue without a call of their own are counted in summary records. A node writes the
 	// first summary about a second after a source's first event, and then one every ten minutes. A retried event can be
@@ -232,9 +228,7 @@ type Audit_TailAuditRecordsClient = grpc.ServerStreamingClient[TailAuditRecordsR
 // Every replica publishes the record of a change to the audit bus. These copies become one event if they are published
 // within 24 hours.
 //
-// The permissions to read all accounts' records are also needed for the audit bus's rules, archives and dead letters,
-// but not to describe or list settings. A bus policy cannot grant them to another account. An event that a rule
-// forwards to the audit bus becomes a dead letter.
+// For the permissions on the audit bus, see docs/security/audit-alarms.md#permissions.
 type AuditServer interface {
 	// Returns matching records from all present and former nodes, newest first, each once. If the nodes' copies of a
 	// record differ, all copies are returned. Check `gaps` on every page. It lists the nodes that did not answer within 5
@@ -312,8 +306,6 @@ type AuditServer interface {
 	// Only the first refusal of each role, bus, address and error gets its own record. Repeats become one summary per
 	// node every ten minutes, and a restart loses the open count. The same applies to the failed handshakes of a region
 	// without an acceptance. A forwarder that repeats a transfer records it once in ten minutes.
-	//
-	// If the caller is denied reading a bus, that bus's records have `entryWithheld` in place of the event.
 	//
 	// Events that reach a bus or queue without a call of their own are counted in summary records. A node writes the
 	// first summary about a second after a source's first event, and then one every ten minutes. A retried event can be

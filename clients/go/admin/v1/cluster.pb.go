@@ -2090,8 +2090,11 @@ func (x *ListUpgradeChangesRequest) GetAllowStale() bool {
 // A page of changes. It covers one account, so it can be empty although more follow.
 type ListUpgradeChangesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The changes, sorted by account and ARN.
+	// What stops or starts working, sorted by account and ARN.
 	Changes []*OutcomeChange `protobuf:"bytes,1,rep,name=changes,proto3" json:"changes,omitempty"`
+	// What keeps working, but differently, in the same order. These count towards the page's size too. Releases before
+	// 0.5.0 return none.
+	BehaviorChanges []*OutcomeChange `protobuf:"bytes,2,rep,name=behavior_changes,json=behaviorChanges,proto3" json:"behavior_changes,omitempty"`
 	// Token for the next page; empty on the last page.
 	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2135,6 +2138,13 @@ func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
 	return nil
 }
 
+func (x *ListUpgradeChangesResponse) GetBehaviorChanges() []*OutcomeChange {
+	if x != nil {
+		return x.BehaviorChanges
+	}
+	return nil
+}
+
 func (x *ListUpgradeChangesResponse) GetNextPageToken() string {
 	if x != nil {
 		return x.NextPageToken
@@ -2142,7 +2152,7 @@ func (x *ListUpgradeChangesResponse) GetNextPageToken() string {
 	return ""
 }
 
-// Something stored that has another outcome after the upgrade.
+// Something that has another outcome, or behaves differently, after the upgrade.
 type OutcomeChange struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ARN of the rule, source, principal, policy or other resource.
@@ -3712,9 +3722,10 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
 	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\"\x7f\n" +
+	"allowStale\"\xcb\x01\n" +
 	"\x1aListUpgradeChangesResponse\x129\n" +
-	"\achanges\x18\x01 \x03(\v2\x1f.bascule.admin.v1.OutcomeChangeR\achanges\x12&\n" +
+	"\achanges\x18\x01 \x03(\v2\x1f.bascule.admin.v1.OutcomeChangeR\achanges\x12J\n" +
+	"\x10behavior_changes\x18\x02 \x03(\v2\x1f.bascule.admin.v1.OutcomeChangeR\x0fbehaviorChanges\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"Q\n" +
 	"\rOutcomeChange\x12\x10\n" +
 	"\x03arn\x18\x01 \x01(\tR\x03arn\x12\x16\n" +
@@ -3955,56 +3966,57 @@ var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	51, // 25: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
 	50, // 26: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
 	27, // 27: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	22, // 28: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	22, // 29: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 30: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 31: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	50, // 32: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	50, // 33: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	35, // 34: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	35, // 35: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 36: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 37: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 38: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 39: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 40: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 41: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	52, // 42: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 43: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 44: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 45: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	33, // 46: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	36, // 47: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	38, // 48: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	40, // 49: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	42, // 50: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	44, // 51: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	46, // 52: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	48, // 53: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	23, // 54: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	28, // 55: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	30, // 56: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	25, // 57: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 58: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 59: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 60: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	34, // 61: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	37, // 62: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	39, // 63: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	41, // 64: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	43, // 65: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	45, // 66: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	47, // 67: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	49, // 68: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	24, // 69: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	29, // 70: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	31, // 71: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	26, // 72: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	58, // [58:73] is the sub-list for method output_type
-	43, // [43:58] is the sub-list for method input_type
-	43, // [43:43] is the sub-list for extension type_name
-	43, // [43:43] is the sub-list for extension extendee
-	0,  // [0:43] is the sub-list for field type_name
+	27, // 28: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
+	22, // 29: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	22, // 30: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 31: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 32: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	50, // 33: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	50, // 34: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	35, // 35: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	35, // 36: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 37: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 38: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 39: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 40: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 41: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 42: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	52, // 43: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 44: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 45: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 46: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	33, // 47: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	36, // 48: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	38, // 49: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	40, // 50: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	42, // 51: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	44, // 52: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	46, // 53: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	48, // 54: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	23, // 55: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	28, // 56: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	30, // 57: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	25, // 58: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 59: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 60: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 61: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	34, // 62: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	37, // 63: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	39, // 64: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	41, // 65: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	43, // 66: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	45, // 67: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	47, // 68: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	49, // 69: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	24, // 70: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	29, // 71: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	31, // 72: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	26, // 73: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	59, // [59:74] is the sub-list for method output_type
+	44, // [44:59] is the sub-list for method input_type
+	44, // [44:44] is the sub-list for extension type_name
+	44, // [44:44] is the sub-list for extension extendee
+	0,  // [0:44] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }

@@ -95,7 +95,7 @@ type ClusterClient interface {
 	// Lets the feature level rise automatically again.
 	ResumeUpgrade(ctx context.Context, in *ResumeUpgradeRequest, opts ...grpc.CallOption) (*ResumeUpgradeResponse, error)
 	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest
-	// feature level.
+	// feature level, and the changes of behavior that would touch this cluster.
 	ListUpgradeChanges(ctx context.Context, in *ListUpgradeChangesRequest, opts ...grpc.CallOption) (*ListUpgradeChangesResponse, error)
 }
 
@@ -314,7 +314,7 @@ type ClusterServer interface {
 	// Lets the feature level rise automatically again.
 	ResumeUpgrade(context.Context, *ResumeUpgradeRequest) (*ResumeUpgradeResponse, error)
 	// Lists the stored targets, sources and policies of all accounts whose outcome changes at this build's highest
-	// feature level.
+	// feature level, and the changes of behavior that would touch this cluster.
 	ListUpgradeChanges(context.Context, *ListUpgradeChangesRequest) (*ListUpgradeChangesResponse, error)
 	mustEmbedUnimplementedClusterServer()
 }

@@ -33,6 +33,8 @@ const (
 //
 // Reads events that could not be delivered and whose target has no dead-letter queue of its own, and events that a
 // validator has quarantined.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type DeadLettersClient interface {
 	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14
 	// days. One call examines a limited number, so with a filter a page can be empty although more follow. To let a
@@ -46,11 +48,8 @@ type DeadLettersClient interface {
 	// The delivery uses the target's current settings. Its id, the header `webhook-id`, stays the same, unless the event
 	// came from another bus or goes to a fallback target.
 	//
-	//   - A `Deny` of `events:PutEvents` or `bascule:ListDeadLetters` on the bus refuses the call. Without an `Allow` of
-	//     `bascule:ListDeadLetters`, a `Deny` of `bascule:TailEvents` refuses the call too.
-	//   - A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs
-	//     for its target.
-	//   - A release from quarantine can reach every enabled rule, so the caller must not be denied any of their targets.
+	// A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs for
+	// its target, or `events:PutEvents` for its event on the bus.
 	RedriveDeadLetters(ctx context.Context, in *RedriveDeadLettersRequest, opts ...grpc.CallOption) (*RedriveDeadLettersResponse, error)
 	// Redrives the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step that
 	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller
@@ -121,6 +120,8 @@ func (c *deadLettersClient) PurgeDeadLetters(ctx context.Context, in *PurgeDeadL
 //
 // Reads events that could not be delivered and whose target has no dead-letter queue of its own, and events that a
 // validator has quarantined.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type DeadLettersServer interface {
 	// Lists the dead letters of a bus, one shard group after another. Listing does not remove them; each is kept for 14
 	// days. One call examines a limited number, so with a filter a page can be empty although more follow. To let a
@@ -134,11 +135,8 @@ type DeadLettersServer interface {
 	// The delivery uses the target's current settings. Its id, the header `webhook-id`, stays the same, unless the event
 	// came from another bus or goes to a fallback target.
 	//
-	//   - A `Deny` of `events:PutEvents` or `bascule:ListDeadLetters` on the bus refuses the call. Without an `Allow` of
-	//     `bascule:ListDeadLetters`, a `Deny` of `bascule:TailEvents` refuses the call too.
-	//   - A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs
-	//     for its target.
-	//   - A release from quarantine can reach every enabled rule, so the caller must not be denied any of their targets.
+	// A dead letter stays, and counts in `denied_count`, if the caller is denied any permission that PutTargets needs for
+	// its target, or `events:PutEvents` for its event on the bus.
 	RedriveDeadLetters(context.Context, *RedriveDeadLettersRequest) (*RedriveDeadLettersResponse, error)
 	// Redrives the dead letters that rules and schedules have put into a queue. Each leaves the queue in the step that
 	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller

@@ -135,10 +135,9 @@ type QuotasClient interface {
 	// that log stays throttled. To end this, grow the disk or lower `audit.management_retention_days`.
 	//
 	// When the history or the audit log of data calls is full, its oldest file is deleted. Records that fit in their
-	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each
-	// counts with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk
-	// for up to twice the retention period. If records are deleted before they are exported, the next export cannot be
-	// verified against an earlier one.
+	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each counts
+	// with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk for up
+	// to twice the retention period.
 	//
 	// Deduplication ids need space on each replica. At 2,000 webhooks per second, the ids of one day take an estimated 17
 	// GB of disk and 300 MB of memory.
@@ -301,10 +300,9 @@ type QuotasServer interface {
 	// that log stays throttled. To end this, grow the disk or lower `audit.management_retention_days`.
 	//
 	// When the history or the audit log of data calls is full, its oldest file is deleted. Records that fit in their
-	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each
-	// counts with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk
-	// for up to twice the retention period. If records are deleted before they are exported, the next export cannot be
-	// verified against an earlier one.
+	// account's reserved share are first copied to the newest file. Records are compressed in blocks, and each counts
+	// with its part of the block's size. A copied record can appear twice in an audit export, and can stay on disk for up
+	// to twice the retention period.
 	//
 	// Deduplication ids need space on each replica. At 2,000 webhooks per second, the ids of one day take an estimated 17
 	// GB of disk and 300 MB of memory.

@@ -38,6 +38,8 @@ const (
 //
 // A node runs a limited number of tests and health checks at once, and each account has a share of them. Further calls
 // fail with THROTTLED.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type TargetControlsClient interface {
 	// Stops deliveries to a target. Its events wait, and do not expire, until it is resumed. Calls in progress finish.
 	// Replayed, redriven and resent events wait too. The pause takes effect on each node when the change reaches that
@@ -46,9 +48,6 @@ type TargetControlsClient interface {
 	// Continues deliveries. The age of the events that waited counts from now. Their age restarts whenever the target
 	// accepts an event that waited, so a long backlog does not expire. The call also closes the circuit breaker and makes
 	// all waiting retries due, even if the target was not paused.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResumeTarget(ctx context.Context, in *ResumeTargetRequest, opts ...grpc.CallOption) (*ResumeTargetResponse, error)
 	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The call
 	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
@@ -70,8 +69,6 @@ type TargetControlsClient interface {
 	//
 	// The event keeps its id and gets a fresh retry policy. If a resent event for a bus target becomes a dead letter, it
 	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	//
 	// The CLI retries this call only if it knows that the first attempt had no effect.
 	ResendEvent(ctx context.Context, in *ResendEventRequest, opts ...grpc.CallOption) (*ResendEventResponse, error)
@@ -98,8 +95,6 @@ type TargetControlsClient interface {
 	// Some checks cannot show that Bascule may send: those of API destinations, targets in AWS, RabbitMQ, NATS, and a
 	// Kafka that does not report permissions. Such a target is UNKNOWN until a success is known with its current
 	// settings, destination and connection.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	CheckTargetHealth(ctx context.Context, in *CheckTargetHealthRequest, opts ...grpc.CallOption) (*CheckTargetHealthResponse, error)
 	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
 	// empty although more follow.
@@ -109,9 +104,6 @@ type TargetControlsClient interface {
 	//
 	// With `dead_letter`, the call waits up to eight seconds for the key to become free. If the key is still blocked, the
 	// call fails with OUTCOME_UNKNOWN. List the blocked keys again to see the result.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	UnblockKey(ctx context.Context, in *UnblockKeyRequest, opts ...grpc.CallOption) (*UnblockKeyResponse, error)
 }
 
@@ -201,6 +193,8 @@ func (c *targetControlsClient) UnblockKey(ctx context.Context, in *UnblockKeyReq
 //
 // A node runs a limited number of tests and health checks at once, and each account has a share of them. Further calls
 // fail with THROTTLED.
+//
+// A `Deny` on a related resource can refuse these calls, and some need read access: see docs/security/deny.md.
 type TargetControlsServer interface {
 	// Stops deliveries to a target. Its events wait, and do not expire, until it is resumed. Calls in progress finish.
 	// Replayed, redriven and resent events wait too. The pause takes effect on each node when the change reaches that
@@ -209,9 +203,6 @@ type TargetControlsServer interface {
 	// Continues deliveries. The age of the events that waited counts from now. Their age restarts whenever the target
 	// accepts an event that waited, so a long backlog does not expire. The call also closes the circuit breaker and makes
 	// all waiting retries due, even if the target was not paused.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	ResumeTarget(context.Context, *ResumeTargetRequest) (*ResumeTargetResponse, error)
 	// Sends a sample event to a target in one call, also if it is paused. There is no retry and no dead letter. The call
 	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
@@ -233,8 +224,6 @@ type TargetControlsServer interface {
 	//
 	// The event keeps its id and gets a fresh retry policy. If a resent event for a bus target becomes a dead letter, it
 	// counts as having made its one hop, and a redrive fails. Replay that event from the archive instead.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	//
 	// The CLI retries this call only if it knows that the first attempt had no effect.
 	ResendEvent(context.Context, *ResendEventRequest) (*ResendEventResponse, error)
@@ -261,8 +250,6 @@ type TargetControlsServer interface {
 	// Some checks cannot show that Bascule may send: those of API destinations, targets in AWS, RabbitMQ, NATS, and a
 	// Kafka that does not report permissions. Such a target is UNKNOWN until a success is known with its current
 	// settings, destination and connection.
-	//
-	// A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	CheckTargetHealth(context.Context, *CheckTargetHealthRequest) (*CheckTargetHealthResponse, error)
 	// Lists the ordering keys whose first event has failed, or has kept others waiting for five seconds. A page can be
 	// empty although more follow.
@@ -272,9 +259,6 @@ type TargetControlsServer interface {
 	//
 	// With `dead_letter`, the call waits up to eight seconds for the key to become free. If the key is still blocked, the
 	// call fails with OUTCOME_UNKNOWN. List the blocked keys again to see the result.
-	//
-	// - A `Deny` of `bascule:TailEvents` on the bus, or of `kms:Decrypt` on its key, refuses the call.
-	// - A `Deny` of any permission that PutTargets needs for the target refuses the call.
 	UnblockKey(context.Context, *UnblockKeyRequest) (*UnblockKeyResponse, error)
 	mustEmbedUnimplementedTargetControlsServer()
 }

@@ -30,43 +30,11 @@ const (
 //
 // Explains authorization decisions. Bascule authorizes a request before it validates the request. It decides each entry
 // of a put separately.
-//
-// These rules apply to the authorization of several calls:
-//
-//   - The role of a target in AWS or in another region needs the target's permission from its own policies, its boundary
-//     and the service control policies. A local account that has the number in the target's ARN is ignored.
-//   - A policy that decides a delivery can test `aws:SourceArn` (the rule), `aws:SourceAccount`, `aws:SourceOrgID` and
-//     `aws:SourceOrgPaths`. If another account added the target, the last three describe that account. An `Allow` for
-//     that account's own roles, buses and queues can name the bus's account instead.
-//   - A caller can be denied only some events on a bus, by their source or detail type. Such a caller can still remove or
-//     replace a target that sends to the bus. A schedule that sends there is decided for its own source and detail type.
-//     An `Allow` for a target is always decided without a source or detail type.
-//   - Schedules of one group with the same target and role share their deliveries. So a `Deny` of `iam:PassRole` for any
-//     of these schedules refuses a call that affects the deliveries, such as a redrive. In a group of more than 100
-//     schedules, every `Deny` that tests `iam:AssociatedResourceArn` applies.
-//   - A call that redirects the inputs of schedules is refused by a `Deny` of `scheduler:GetSchedule` on any of these
-//     schedules. One call searches 1,000 schedules. If there are more, or if runs of deleted schedules can be pending, a
-//     `Deny` on any name in the group refuses the call. A name with a policy variable does not count.
 type AuthorizationClient interface {
 	// Evaluates the current policies as if the principal made the request, and reports each statement that covers the
 	// action. The action is not performed.
 	//
-	// Evaluation follows the IAM User Guide. Policy tools disagree on some cases, which Bascule always decides as
-	// follows:
-	//
-	//   - Without `"Version": "2012-10-17"`, variables stay literal text.
-	//   - A variable is expanded even if it is the whole resource part of an ARN, or stands under an ARN operator. `${*}`
-	//     is expanded too.
-	//   - A negated operator is true if its variable has no value.
-	//   - A date and a number of epoch seconds are compared as instants.
-	//   - For `Null`, a key whose value is an empty string counts as missing.
-	//   - A `/0` block contains its whole address family. `NotIpAddress` is true for an address of the other family.
-	//   - `ForAnyValue:…IfExists` is true if the key is missing.
-	//   - A resource policy in the caller's account that names the session or `*` allows the call, even if the session
-	//     policy does not.
-	//   - A `Deny` whose `NotPrincipal` lists only the account applies. The guide is unclear, and this is the stricter
-	//     reading.
-	//   - A `Deny` with an unset variable in `NotResource` applies, for the same reason.
+	// For the cases on which policy tools disagree, see docs/security/authorization.md#edge-cases-of-evaluation.
 	SimulatePrincipalPolicy(ctx context.Context, in *SimulatePrincipalPolicyRequest, opts ...grpc.CallOption) (*SimulatePrincipalPolicyResponse, error)
 }
 
@@ -94,43 +62,11 @@ func (c *authorizationClient) SimulatePrincipalPolicy(ctx context.Context, in *S
 //
 // Explains authorization decisions. Bascule authorizes a request before it validates the request. It decides each entry
 // of a put separately.
-//
-// These rules apply to the authorization of several calls:
-//
-//   - The role of a target in AWS or in another region needs the target's permission from its own policies, its boundary
-//     and the service control policies. A local account that has the number in the target's ARN is ignored.
-//   - A policy that decides a delivery can test `aws:SourceArn` (the rule), `aws:SourceAccount`, `aws:SourceOrgID` and
-//     `aws:SourceOrgPaths`. If another account added the target, the last three describe that account. An `Allow` for
-//     that account's own roles, buses and queues can name the bus's account instead.
-//   - A caller can be denied only some events on a bus, by their source or detail type. Such a caller can still remove or
-//     replace a target that sends to the bus. A schedule that sends there is decided for its own source and detail type.
-//     An `Allow` for a target is always decided without a source or detail type.
-//   - Schedules of one group with the same target and role share their deliveries. So a `Deny` of `iam:PassRole` for any
-//     of these schedules refuses a call that affects the deliveries, such as a redrive. In a group of more than 100
-//     schedules, every `Deny` that tests `iam:AssociatedResourceArn` applies.
-//   - A call that redirects the inputs of schedules is refused by a `Deny` of `scheduler:GetSchedule` on any of these
-//     schedules. One call searches 1,000 schedules. If there are more, or if runs of deleted schedules can be pending, a
-//     `Deny` on any name in the group refuses the call. A name with a policy variable does not count.
 type AuthorizationServer interface {
 	// Evaluates the current policies as if the principal made the request, and reports each statement that covers the
 	// action. The action is not performed.
 	//
-	// Evaluation follows the IAM User Guide. Policy tools disagree on some cases, which Bascule always decides as
-	// follows:
-	//
-	//   - Without `"Version": "2012-10-17"`, variables stay literal text.
-	//   - A variable is expanded even if it is the whole resource part of an ARN, or stands under an ARN operator. `${*}`
-	//     is expanded too.
-	//   - A negated operator is true if its variable has no value.
-	//   - A date and a number of epoch seconds are compared as instants.
-	//   - For `Null`, a key whose value is an empty string counts as missing.
-	//   - A `/0` block contains its whole address family. `NotIpAddress` is true for an address of the other family.
-	//   - `ForAnyValue:…IfExists` is true if the key is missing.
-	//   - A resource policy in the caller's account that names the session or `*` allows the call, even if the session
-	//     policy does not.
-	//   - A `Deny` whose `NotPrincipal` lists only the account applies. The guide is unclear, and this is the stricter
-	//     reading.
-	//   - A `Deny` with an unset variable in `NotResource` applies, for the same reason.
+	// For the cases on which policy tools disagree, see docs/security/authorization.md#edge-cases-of-evaluation.
 	SimulatePrincipalPolicy(context.Context, *SimulatePrincipalPolicyRequest) (*SimulatePrincipalPolicyResponse, error)
 	mustEmbedUnimplementedAuthorizationServer()
 }

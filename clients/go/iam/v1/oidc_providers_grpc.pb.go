@@ -58,9 +58,6 @@ type OidcProvidersClient interface {
 	//
 	// With `jwks`, the call also needs `iam:UpdateOpenIDConnectProvider`, because whoever chooses the keys can sign
 	// tokens. If the cluster setting `require_read_access` is off, only a `Deny` of that action refuses the call.
-	//
-	// The console fetches claims that are missing from the ID token from the UserInfo endpoint. A direct call of
-	// `AssumeRoleWithWebIdentity` sees only the token, so a `Deny` that tests such a claim can be bypassed.
 	CreateOidcProvider(ctx context.Context, in *CreateOidcProviderRequest, opts ...grpc.CallOption) (*CreateOidcProviderResponse, error)
 	// Returns one provider.
 	DescribeOidcProvider(ctx context.Context, in *DescribeOidcProviderRequest, opts ...grpc.CallOption) (*DescribeOidcProviderResponse, error)
@@ -162,9 +159,6 @@ type OidcProvidersServer interface {
 	//
 	// With `jwks`, the call also needs `iam:UpdateOpenIDConnectProvider`, because whoever chooses the keys can sign
 	// tokens. If the cluster setting `require_read_access` is off, only a `Deny` of that action refuses the call.
-	//
-	// The console fetches claims that are missing from the ID token from the UserInfo endpoint. A direct call of
-	// `AssumeRoleWithWebIdentity` sees only the token, so a `Deny` that tests such a claim can be bypassed.
 	CreateOidcProvider(context.Context, *CreateOidcProviderRequest) (*CreateOidcProviderResponse, error)
 	// Returns one provider.
 	DescribeOidcProvider(context.Context, *DescribeOidcProviderRequest) (*DescribeOidcProviderResponse, error)

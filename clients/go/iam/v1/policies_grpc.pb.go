@@ -37,15 +37,6 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // Manages the policies of the caller's account, and shows the built-in ones.
-//
-// Some of AWS's condition keys have special values. `iam:PermissionsBoundary` is the boundary that the call sets, or
-// else the stored one. `iam:ResourceTag/KEY` is a tag of the user or role. For `kms:Decrypt` and `kms:GenerateDataKey`,
-// `kms:ViaService` is the service of the encrypted resource, such as `sqs.us-east-1.amazonaws.com`, and
-// `aws:ViaAWSService` is then `true`. `kms:ScheduleKeyDeletionPendingWindowInDays` is 0 if the key is destroyed at
-// once. `aws:MultiFactorAuthPresent` is `false` for sessions and temporary credentials, and otherwise missing.
-//
-// Where AWS documents a second resource for an operation, such as the key of a new archive, a `Deny` that matches that
-// resource blocks the call. A `Deny` of `iam:UpdateRole` also blocks changes to the role's permissions boundary.
 type PoliciesClient interface {
 	// Creates a policy with default version `v1`. Fails with RESOURCE_ALREADY_EXISTS if the name is taken (ignoring
 	// case), or LIMIT_EXCEEDED beyond 1,500 policies per account.
@@ -171,15 +162,6 @@ func (c *policiesClient) UntagPolicy(ctx context.Context, in *UntagPolicyRequest
 // for forward compatibility.
 //
 // Manages the policies of the caller's account, and shows the built-in ones.
-//
-// Some of AWS's condition keys have special values. `iam:PermissionsBoundary` is the boundary that the call sets, or
-// else the stored one. `iam:ResourceTag/KEY` is a tag of the user or role. For `kms:Decrypt` and `kms:GenerateDataKey`,
-// `kms:ViaService` is the service of the encrypted resource, such as `sqs.us-east-1.amazonaws.com`, and
-// `aws:ViaAWSService` is then `true`. `kms:ScheduleKeyDeletionPendingWindowInDays` is 0 if the key is destroyed at
-// once. `aws:MultiFactorAuthPresent` is `false` for sessions and temporary credentials, and otherwise missing.
-//
-// Where AWS documents a second resource for an operation, such as the key of a new archive, a `Deny` that matches that
-// resource blocks the call. A `Deny` of `iam:UpdateRole` also blocks changes to the role's permissions boundary.
 type PoliciesServer interface {
 	// Creates a policy with default version `v1`. Fails with RESOURCE_ALREADY_EXISTS if the name is taken (ignoring
 	// case), or LIMIT_EXCEEDED beyond 1,500 policies per account.

@@ -1,7 +1,7 @@
 //! Derives the JSON names of fields and enum values, applying the options in `proto/bascule/v1/json.proto`.
 
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 use prost_reflect::{
     DescriptorPool, DynamicMessage, EnumDescriptor, EnumValueDescriptor, ExtensionDescriptor, FieldDescriptor, Kind,
@@ -25,7 +25,14 @@ pub fn message(name: &str) -> Option<MessageDescriptor> {
 
 /// The members of a message.
 pub(super) fn members(message: &MessageDescriptor) -> Option<&'static JsonMembers> {
-    JSON_NAMES.messages.get(message.full_name())
+    let derive = || {
+        let mut members = JsonMembers::default();
+        // The caller's descriptor may be from another pool, which lacks the options.
+        let own = JSON_NAMES.pool.get_message_by_name(message.full_name());
+        own.iter().for_each(|own| JSON_NAMES.options.fill(&mut members, own, &[]));
+        members
+    };
+    Some(JSON_NAMES.messages.get(message.full_name())?.get_or_init(derive))
 }
 
 /// Returns the JSON name of a message's field, given its protobuf name.
@@ -120,7 +127,9 @@ impl JsonMembers {
 
 struct JsonNames {
     pool: DescriptorPool,
-    messages: BTreeMap<String, JsonMembers>,
+    options: JsonOptions,
+    /// Filled on first use, because a run of the CLI needs only a few of them.
+    messages: BTreeMap<String, OnceLock<JsonMembers>>,
     enums: BTreeMap<String, Vec<(i32, String)>>,
 }
 
@@ -129,11 +138,6 @@ impl JsonNames {
     fn read() -> Self {
         let pool = DescriptorPool::decode(DESCRIPTORS).unwrap_or_default();
         let options = JsonOptions::of(&pool);
-        let members = |message: MessageDescriptor| {
-            let mut members = JsonMembers::default();
-            options.fill(&mut members, &message, &[]);
-            (message.full_name().to_owned(), members)
-        };
         let values = |of: EnumDescriptor| {
             let prefix = screaming_snake(of.name());
             let named = of.values().filter(|value| value.number() != 0);
@@ -141,8 +145,9 @@ impl JsonNames {
             (of.full_name().to_owned(), values)
         };
         Self {
-            messages: pool.all_messages().map(members).collect(),
+            messages: pool.all_messages().map(|message| (message.full_name().to_owned(), OnceLock::new())).collect(),
             enums: pool.all_enums().map(values).collect(),
+            options,
             pool,
         }
     }
@@ -279,8 +284,8 @@ mod tests {
             }
         }
         assert!(JSON_NAMES.messages.len() > 200, "{} messages", JSON_NAMES.messages.len());
-        let ours = JSON_NAMES.messages.iter().filter(|(name, _)| name.starts_with("bascule."));
-        ours.for_each(|(name, members)| check(name, members));
+        let ours = JSON_NAMES.pool.all_messages().filter(|message| message.full_name().starts_with("bascule."));
+        ours.for_each(|message| check(message.full_name(), members(&message).unwrap()));
     }
 
     #[test]
@@ -289,7 +294,7 @@ mod tests {
             for field in message.fields() {
                 let strange = matches!(field.kind(), Kind::Float);
                 let keys = field.is_map() && message_of(&field).map_entry_key_field().kind() != Kind::String;
-                let flat = is_set(&field.options(), JsonOptions::of(&JSON_NAMES.pool).flatten.as_ref());
+                let flat = is_set(&field.options(), JSON_NAMES.options.flatten.as_ref());
                 let flattened = flat && (field.is_list() || !matches!(field.kind(), Kind::Message(_)));
                 assert!(!strange && !keys && !flattened, "{}", field.full_name());
             }

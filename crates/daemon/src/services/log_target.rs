@@ -8,13 +8,13 @@ use std::sync::Arc;
 use bascule_authz::plain_text::PlainOutput;
 use bascule_model::ambient::{Clock, PortFuture, Spawn};
 use bascule_targets::log::{Line, Sink};
-use bascule_telemetry::log_line::stamp;
 
 use crate::config::Settings;
 use crate::disk::data_dir;
 use crate::process::error::{Error, file};
 use crate::process::write_queue::{QueuedLine, WriteQueue};
 use crate::services::log_folder::LogFolder;
+use crate::telemetry::line::stamp;
 
 /// Returns where this node would write the lines for a missing log group.
 #[must_use]

@@ -25,13 +25,13 @@ use bascule_model::time::BootMillis;
 use bascule_ports::cluster::NodeReadiness;
 use bascule_replication::activity::Activity;
 use bascule_replication::groups::Groups;
-use bascule_telemetry::log_output;
 
 use crate::config::Settings;
 use crate::disk::data_dir::DataDir;
 use crate::process::system::System;
 use crate::services::base::BaseServices;
 use crate::services::readiness::Readiness;
+use crate::telemetry::output;
 
 use detector::{Detector, Severity, WorkKind};
 
@@ -86,7 +86,7 @@ pub fn start(
     meter: &Meter,
     spawn: &dyn Spawn,
 ) {
-    log_output::start(spawn);
+    output::start(spawn);
     let mut watched = probes::start(settings, folder, services, spawn);
     for (group, work) in services.groups.activities() {
         let apply = format!("applying the entries of {group}");

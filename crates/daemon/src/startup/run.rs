@@ -178,7 +178,6 @@ fn run_once(
     let refused = |source| Error::System { what: "a runtime", source };
     let main = system::runtime("bascule-main", None).map_err(refused)?;
     let raft = system::runtime("bascule-raft", Some(system::raft_threads())).map_err(refused)?;
-    bascule_replication::runtime::align_ticks(options.settings.timing);
     let (monitor, ending) = (TaskMonitor::default(), StopCauseSlot::default());
     let handles = (main.handle().clone(), raft.handle().clone());
     let runtimes = Runtimes { main: handles.0, raft: handles.1, monitor: monitor.clone(), ending: ending.clone() };

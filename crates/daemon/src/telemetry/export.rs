@@ -3,13 +3,14 @@
 use std::sync::{Arc, Weak};
 
 use bascule_model::ambient::Clock;
-use bascule_telemetry::log_line::LogFields;
 use bascule_telemetry::otlp::{Exporter, LOG_TARGET, LogRecord};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
+
+use crate::telemetry::line::LogFields;
 
 /// The exporter, and the libraries that it connects with. `log` is the target of those that use that crate.
 const NOT_EXPORTED: [&str; 5] = [LOG_TARGET, "h2", "hyper", "rustls", "log"];

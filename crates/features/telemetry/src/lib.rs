@@ -1,4 +1,4 @@
-//! Metrics per bus and rule, the delivery log, spans, and the writer of the node's own log.
+//! Metrics per bus and rule, the delivery log, and spans.
 //!
 //! In: the steps of events on this node.
 //! Out: metrics, log records and OTLP requests.
@@ -7,9 +7,6 @@
 mod access;
 pub mod delivery_log;
 mod handlers;
-pub mod log_line;
-pub mod log_output;
-pub mod log_repeats;
 pub mod metrics;
 pub mod otlp;
 pub mod process_metrics;

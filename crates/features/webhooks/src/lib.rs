@@ -37,6 +37,7 @@ use event::Content;
 use reply::Reply;
 
 pub use crate::sources::PATH_PREFIX;
+pub use crate::sources::settings::Settings;
 
 /// Serves the requests whose path starts with [`PATH_PREFIX`].
 pub struct Receiver {

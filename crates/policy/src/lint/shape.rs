@@ -41,6 +41,10 @@ impl ArnFormat {
         let mut next = vec![false; self.0.len() + 1];
         next[0] = true;
         for symbol in &pattern {
+            // Most formats differ from the pattern within its first few symbols.
+            if !next.contains(&true) {
+                return false;
+            }
             let mut now = std::mem::replace(&mut next, vec![false; self.0.len() + 1]);
             for at in 0..=self.0.len() {
                 if !now[at] {

@@ -62,7 +62,7 @@ impl Group {
     async fn has_support(&self, node: NodeId, voters: &BTreeSet<NodeId>, old: Vote, peers: &dyn Peers) -> bool {
         let last_log_id = self.raft.data_metrics().borrow_watched().last_log;
         let vote = Vote::new(old.leader_id.term + 1, node.0);
-        let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
+        let request = VoteRequest { vote, last_log_id, leadership_transfer_from: Some(old) };
         let request = wire::campaign(self.id, &request, VoteKind::PreVote);
         let ask = |voter: NodeId| async move { (voter, peers.vote(voter, request).await.is_ok_and(|it| it.granted)) };
         let mut answers: FuturesUnordered<_> = voters.iter().copied().filter(|voter| *voter != node).map(ask).collect();
@@ -78,10 +78,8 @@ impl Group {
 
     /// Whether to grant a pre-vote that openraft has refused, perhaps only because of the lease.
     pub(super) fn supports_early(&self, request: &VoteRequest<Types>, own: &VoteResponse<Types>) -> bool {
-        request.leadership_transfer
+        request.leadership_transfer_from == Some(own.vote)
             && self.leases.is_leader_lost()
-            && own.vote.committed
-            && request.vote.leader_id.term == own.vote.leader_id.term + 1
             && request.last_log_id >= own.last_log_id
             && self.term().is_none()
     }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt, future, stream};
+use openraft::RaftMetrics;
 use openraft::async_runtime::WatchReceiver;
+use openraft::raft::AppendEntriesRequest;
 use openraft::storage::{Snapshot, SnapshotMeta};
 use tokio::sync::mpsc;
 
@@ -19,7 +21,7 @@ use bascule_statemachine::ports::tables::{AppliedState, TableError};
 use crate::encode::{self, EncodeError};
 use crate::group::Group;
 use crate::peers::{PeerError, PeerStream};
-use crate::raft::Vote;
+use crate::raft::{Entry, LogId, Payload, Types, Vote};
 use crate::runtime;
 use crate::snapshot::{GroupSnapshot, ReceiveProgress, SnapshotOrigin, SnapshotRows};
 use crate::wire::{self, VoteKind};
@@ -33,7 +35,8 @@ fn stopped<E: ToString>(peer: NodeId) -> impl Fn(E) -> PeerError {
 }
 
 impl Group {
-    async fn install_snapshot(
+    /// Passes a snapshot to openraft. It answers once the snapshot, or the log that covers it, is on disk.
+    pub(crate) async fn install_snapshot(
         &self,
         from: NodeId,
         vote: Vote,
@@ -65,6 +68,8 @@ impl Group {
             let kept = read.map_err(|error| drop(invalid.try_send(error))).ok();
             future::ready(kept)
         });
+        let follower = Arc::new(self.clone());
+        let requests = requests.then(move |request| Arc::clone(&follower).wait_for_room(request));
         let answers = self.stop_gate.stream(from, requests, |requests| {
             Box::pin(self.raft.stream_append(requests).map(move |answer| match answer {
                 Ok(result) => Ok(wire::appended(&result)),
@@ -78,10 +83,26 @@ impl Group {
         Box::pin(answers.chain(refusal))
     }
 
+    /// Holds a request back while too many committed entries wait to be applied.
+    async fn wait_for_room(self: Arc<Self>, request: AppendEntriesRequest<Types>) -> AppendEntriesRequest<Types> {
+        let Some(last) = request.entries.last() else { return request };
+        let size = |entry: &Entry| match &entry.payload {
+            Payload::Normal(proposal) => proposal.bytes.len() + proposal.records.len(),
+            _ => 0,
+        };
+        let due = self.apply_backlog.lock().admit(last.log_id.index(), request.entries.iter().map(size).sum());
+        let index = |id: &Option<LogId>| id.as_ref().map_or(0, LogId::index);
+        // What is not committed takes no memory, and may need this very request to be committed.
+        let is_full = |now: &RaftMetrics<Types>| index(&now.last_applied) < due.min(index(&now.local_committed));
+        let mut metrics = self.raft.metrics();
+        while is_full(&metrics.borrow_and_update()) && metrics.changed().await.is_ok() {}
+        request
+    }
+
     /// Handles a vote or pre-vote request.
     pub(crate) fn vote(&self, from: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(self.stop_gate.call(from, async move {
-            let (request, campaign) = wire::read_campaign(request).map_err(refused(from))?;
+            let (request, campaign) = wire::read_campaign(request, self.current_vote()).map_err(refused(from))?;
             if campaign == VoteKind::PreVote {
                 let mut answer = self.raft.pre_vote(request.clone()).await.map_err(stopped(from))?;
                 answer.vote_granted |= self.supports_early(&request, &answer);

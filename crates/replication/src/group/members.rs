@@ -123,7 +123,7 @@ impl Group {
         let of = |ids: &BTreeSet<u64>| ids.iter().copied().map(NodeId).collect();
         Members {
             voters: membership.get_joint_config().iter().map(of).collect(),
-            learners: membership.learner_ids().map(NodeId).collect(),
+            learners: membership.non_write_voter_ids().map(NodeId).collect(),
         }
     }
 
@@ -278,6 +278,12 @@ impl Group {
 
     async fn change_membership(&self, change: ChangeMembers<u64, Peer>) -> Result<(), ProposeError> {
         let group = self.id;
+        // openraft would refuse too, but log an error.
+        let committed_term =
+            self.raft.metrics().borrow_watched().local_committed.map(|id| id.committed_leader_id().term);
+        if self.term().is_some_and(|term| Some(term) != committed_term) {
+            return Err(ProposeError::NotLeading { group, leader: None });
+        }
         match self.raft.change_membership(change, true).await {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(ClientWriteError::ForwardToLeader(to))) => {

@@ -148,7 +148,8 @@ impl Group {
     async fn become_follower(&self, term: u64) {
         self.offered.fetch_max(term, Ordering::AcqRel);
         let last_log_id = Some(LogId::new_term_index(term + 1, 0));
-        let request = VoteRequest { vote: Vote::new(term + 1, NO_NODE), last_log_id, leadership_transfer: true };
+        let leadership_transfer_from = Some(self.current_vote());
+        let request = VoteRequest { vote: Vote::new(term + 1, NO_NODE), last_log_id, leadership_transfer_from };
         // This fails only if the group has stopped, which is reported elsewhere.
         let _ = self.raft.vote(request).await;
     }

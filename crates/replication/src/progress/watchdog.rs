@@ -39,7 +39,8 @@ pub(crate) enum Remedy {
     Resign(LaggingReplica),
     /// Give up the lease until the entry with this index is committed.
     SuspendLease(u64),
-    /// Become a follower. After a failed transfer, openraft neither accepts writes nor starts an election.
+    /// Become a follower. After a failed transfer, openraft accepts no writes, and ends the term only if this node can
+    /// win an election.
     EndTransfer,
 }
 

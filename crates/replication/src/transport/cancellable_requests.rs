@@ -1,7 +1,7 @@
 //! A request stream that can be dropped while the HTTP library still holds it.
 //!
-//! While flow control blocks a request, the library keeps the stream without polling it. openraft's stream holds a lock
-//! that the next stream to that peer needs, so replication would stall unless the stream is dropped.
+//! While flow control blocks a request, the library keeps the stream without polling it. While openraft's stream reads the
+//! log, it holds a lock that the next stream to that peer needs, so replication could stall unless the stream is dropped.
 
 use std::pin::Pin;
 use std::sync::Arc;

@@ -1,10 +1,9 @@
 //! Stalls replication on purpose, so that tests of whole daemons can watch it recover. Only in debug builds.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 
-use futures_util::{StreamExt, stream};
+use futures_util::{StreamExt, future};
+use parking_lot::Mutex;
 
 use bascule_api::peer::v1::AppendRequest;
 use bascule_model::uid::NodeId;
@@ -18,32 +17,39 @@ const TRIGGER_BYTES: usize = 65_536;
 
 /// A stall that happens once, if it is armed.
 #[derive(Default)]
-pub(super) struct InjectedStall(Arc<AtomicBool>);
+pub(super) struct InjectedStall(Arc<Mutex<State>>);
+
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+enum State {
+    #[default]
+    Off,
+    Armed,
+    Stalled {
+        group: u32,
+        term: u64,
+    },
+}
 
 impl InjectedStall {
     pub(super) fn arm(&self) {
-        self.0.store(true, Ordering::Release);
+        *self.0.lock() = State::Armed;
     }
 
-    /// After the trigger, ends the stream but leaks openraft's end of it. That holds a lock while it waits for entries,
-    /// so the replication task hangs forever.
+    /// After the trigger, ends each stream of that group and term at its first entry, so that only a new term helps.
     pub(super) fn wrap(&self, peer: NodeId, requests: PeerStream<AppendRequest>) -> PeerStream<AppendRequest> {
-        if peer != VICTIM || !self.0.load(Ordering::Acquire) {
+        if peer != VICTIM || *self.0.lock() == State::Off {
             return requests;
         }
-        let (armed, mut requests, mut is_triggered) = (Arc::clone(&self.0), Some(requests), false);
-        Box::pin(stream::poll_fn(move |context| {
-            let Some(open) = &mut requests else { return Poll::Ready(None) };
-            let polled = open.poll_next_unpin(context);
-            if let Poll::Ready(Some(request)) = &polled {
-                let is_large = request.entries.iter().any(|entry| entry.payload.len() >= TRIGGER_BYTES);
-                is_triggered |= request.group != 0 && is_large && armed.swap(false, Ordering::AcqRel);
+        let state = Arc::clone(&self.0);
+        Box::pin(requests.take_while(move |request| {
+            let mut state = state.lock();
+            let here = State::Stalled { group: request.group, term: request.vote.map_or(0, |vote| vote.term) };
+            let passes = *state != here || request.entries.is_empty();
+            let is_large = request.entries.iter().any(|entry| entry.payload.len() >= TRIGGER_BYTES);
+            if *state == State::Armed && request.group != 0 && is_large {
+                *state = here;
             }
-            if is_triggered && polled.is_pending() {
-                std::mem::forget(requests.take());
-                return Poll::Ready(None);
-            }
-            polled
+            future::ready(passes)
         }))
     }
 }

@@ -50,6 +50,13 @@ impl Cluster {
         feature.is_enabled_at(self.level)
     }
 
+    /// Returns its ARN.
+    #[must_use]
+    pub fn arn(&self) -> String {
+        let Self { scope, id, .. } = self;
+        format!("arn:{}:bascule:{}:{}:cluster/{id}", scope.partition(), scope.region(), scope.account())
+    }
+
     /// Converts the stored row; `None` if its id or scope is invalid.
     #[must_use]
     pub fn from_row(row: &MetaRow) -> Option<Self> {

@@ -7,7 +7,7 @@ use crate::codec::control::{self as wire, keys, token_keys};
 use crate::codec::{self, shard as shard_wire};
 
 /// For each released level, how many types, fields, variants, enum values and resource settings it has.
-const RELEASED_ITEMS: [usize; RELEASED as usize + 1] = [1006, 406, 585];
+const RELEASED_ITEMS: [usize; RELEASED as usize + 1] = [1006, 406, 585, 216];
 
 #[test]
 fn nothing_is_added_to_a_released_level() {
@@ -19,9 +19,11 @@ fn nothing_is_added_to_a_released_level() {
     let found: Vec<usize> =
         (0..=RELEASED).map(|level| features.iter().filter(|feature| feature.level() == level).count()).collect();
     assert_eq!(
-        found, RELEASED_ITEMS,
+        found,
+        RELEASED_ITEMS,
         "a released level has changed, and released builds would stop at the new item. Give it a feature of level \
-         {HIGHEST}, as in `new_field: NewFeature`. Do not change the expected numbers"
+         {}, as in `new_field: NewFeature`. Do not change the expected numbers",
+        RELEASED + 1
     );
     assert!(features.iter().all(|feature| feature.level() <= HIGHEST), "a feature is above `HIGHEST`");
 }

@@ -8,5 +8,4 @@ pub mod assignment;
 pub mod disk_space;
 pub mod propose;
 pub mod query;
-
-pub use bascule_tables::port as tables;
+pub mod tables;

@@ -22,7 +22,6 @@ use bascule_routing::put::{EventPublisher, LogEntry};
 use bascule_targets::log::Line;
 use bascule_targets::log::store::GroupWriter;
 use bascule_telemetry::delivery_log::{DeliveryLog, Destination, Outputs, Record, Writer};
-use bascule_telemetry::log_line::stamp;
 use bascule_telemetry::otlp::{Exporter, LogRecord};
 use bascule_view::Bus;
 use bascule_view::store::ViewStore;
@@ -34,6 +33,7 @@ use crate::process::system::Env;
 use crate::services::bootstrap::Bootstrap;
 use crate::services::log_folder::open_file;
 use crate::services::log_target::{self, FileSink};
+use crate::telemetry::line::stamp;
 
 /// How long a stopping node waits for the last records to be written.
 const STOP_LIMIT: Duration = Duration::from_secs(1);

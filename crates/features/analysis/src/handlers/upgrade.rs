@@ -39,10 +39,16 @@ impl Handlers {
         let all =
             QUERIES.run(&*self.services.spawn, move || upgrade_check::changes(features, &view, account, now)).await?;
         let end = listed + page.size();
-        let next = if end < all.len() { Some((account, end)) } else { next_account.map(|next| (next, 0)) };
+        let count = all.outcomes.len() + all.behavior.len();
+        let next = if end < count { Some((account, end)) } else { next_account.map(|next| (next, 0)) };
         let token = next.map(|(account, listed)| page.token(&self.services.handles, &format!("{account}/{listed}")));
-        let changes = all.into_iter().take(end).skip(listed).collect();
-        Ok(ListUpgradeChangesResponse { changes, next_page_token: token.unwrap_or_default() })
+        // The changes of behavior are counted after the outcomes.
+        let [first_note, notes_end] = [listed, end].map(|at| at.saturating_sub(all.outcomes.len()));
+        Ok(ListUpgradeChangesResponse {
+            changes: all.outcomes.into_iter().take(end).skip(listed).collect(),
+            behavior_changes: all.behavior.into_iter().take(notes_end).skip(first_note).collect(),
+            next_page_token: token.unwrap_or_default(),
+        })
     }
 }
 

@@ -128,6 +128,18 @@ impl Settings {
             deduplication_ms: u64::from(deduplication_seconds) * 1_000,
         })
     }
+
+    /// Whether a captured request can become a second event, because nothing that is signed identifies it.
+    #[must_use]
+    pub fn accepts_replays(&self) -> bool {
+        let signs = |is_part: fn(&SignedPart) -> bool| self.signing.parts.iter().any(is_part);
+        !self.strict_deduplication
+            && match self.id_from {
+                Some(Place::Body(_)) => false,
+                Some(Place::Header(_)) => !signs(|part| matches!(part, SignedPart::Id(_))),
+                None => !signs(|part| matches!(part, SignedPart::Timestamp(..))),
+            }
+    }
 }
 
 impl Signing {

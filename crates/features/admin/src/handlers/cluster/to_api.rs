@@ -24,15 +24,11 @@ pub(super) fn is_member(row: &ClusterNode) -> bool {
     row.state != NodeState::Gone
 }
 
-fn arn(scope: &Scope, kind: &str, id: &str) -> String {
-    format!("arn:{}:bascule:{}:{}:{kind}/{id}", scope.partition(), scope.region(), scope.account())
-}
-
 pub(super) fn node(scope: &Scope, row: &ClusterNode) -> Node {
     let facts = row.facts.clone();
     Node {
         id: row.id.0,
-        arn: arn(scope, "node", &row.id.0.to_string()),
+        arn: format!("arn:{}:bascule:{}:{}:node/{}", scope.partition(), scope.region(), scope.account(), row.id.0),
         zone: row.zone.clone(),
         state: state(row.state).into(),
         address: facts.address,
@@ -65,7 +61,7 @@ pub(super) fn cluster(
     let id = cluster.id.to_string();
     let rows = view.members.nodes().filter(|row| is_member(row));
     Ok(DescribeClusterResponse {
-        arn: arn(&cluster.scope, "cluster", &id),
+        arn: cluster.arn(),
         cluster_id: id,
         seen_from_node_id: status.seen_from.0,
         nodes: rows.map(|row| node_status(&cluster.scope, row, status)).collect(),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::key::{Key, Part, Range};
-use crate::port::{Batch, Read, TableError};
+use crate::ports::tables::{Batch, Read, TableError};
 
 /// Buffers changes until [`Overlay::into_batch`]. Reads see them on top of the underlying rows.
 pub struct Overlay<'rows> {

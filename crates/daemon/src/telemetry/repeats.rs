@@ -16,7 +16,7 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata};
 use tracing_subscriber::layer::{Context, Filter};
 
-use crate::log_line::LogFields;
+use super::line::LogFields;
 
 /// Maximum lines of one statement in a period.
 const LOG_REPEATS_LIMIT_COUNT: usize = 200;
