@@ -9,7 +9,7 @@ use bascule_tests::Outcome;
 use bascule_tests::chance::SystemAmbient;
 
 use crate::failover::plan::FaultCounts;
-use crate::production::TURNS;
+use crate::production::{Part, TURNS};
 
 /// Default number of messages in the `queue` campaign.
 const QUEUE_MESSAGES: u32 = 100_000;
@@ -26,9 +26,6 @@ const LIFE_LEAST_SECONDS: u32 = 12;
 const FAULTS: FaultCounts = FaultCounts { kills: 200, cuts: 60, power: 30 };
 /// Maximum faults of each kind.
 const FAULTS_LIMIT: u32 = 100_000;
-
-/// Default duration of the `production` campaign.
-const PRODUCTION_SPAN: Duration = Duration::from_secs(20 * 60);
 
 /// Which campaign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -103,6 +100,8 @@ pub struct Arguments {
     pub is_short: bool,
     /// Another `basculed` for `production`, such as that of a release.
     pub daemon: Option<PathBuf>,
+    /// Makes `production` run only this part.
+    pub part: Option<Part>,
     /// Makes `production` play only these turns of its greedy account, and inject no fault.
     pub turns: Option<Vec<String>>,
     /// The folder for the report, if one is to be written.
@@ -113,7 +112,7 @@ pub struct Arguments {
 
 impl Arguments {
     /// Reads `NAME [--seed N] [--minutes M] [--rounds N] [--messages N] [--life SECONDS] [--kills N] [--cuts N]
-    /// [--power N] [--short] [--daemon PATH] [--turns LIST] [--planted | --forgetful]
+    /// [--power N] [--short] [--daemon PATH] [--part NAME] [--turns LIST] [--planted | --forgetful]
     /// [--evidence DIR | --no-evidence]`.
     ///
     /// # Errors
@@ -148,6 +147,7 @@ impl Arguments {
             forgetful: false,
             is_short: false,
             daemon: None,
+            part: None,
             turns: None,
             evidence,
             typed,
@@ -170,6 +170,7 @@ impl Arguments {
                 "--power" => power = Some(value()?.parse().context("`--power` takes a number")?),
                 "--short" => read.is_short = true,
                 "--daemon" => read.daemon = Some(value()?.into()),
+                "--part" => read.part = Some(Part::named(&value()?)?),
                 "--turns" => {
                     read.turns = Some(value()?.split(',').filter(|it| *it != "none").map(str::to_owned).collect())
                 }
@@ -201,16 +202,10 @@ impl Arguments {
         // Only a development build has planted bugs, and it is too slow for the time limits.
         self.is_short |= is_production && self.planted;
         ensure!(
-            is_production || (!self.is_short && self.daemon.is_none()),
-            "`--short` and `--daemon` belong to `production`"
+            is_production || (!self.is_short && self.daemon.is_none() && self.part.is_none() && self.turns.is_none()),
+            "`--short`, `--daemon`, `--part` and `--turns` belong to `production`"
         );
-        for turn in self.turns.iter().flatten() {
-            ensure!(is_production && !self.is_short, "`--turns` belongs to `production` without `--short`");
-            ensure!(TURNS.contains(&turn.as_str()), "`--turns` takes some of {}, not `{turn}`", TURNS.join(","));
-        }
-        if is_production && !self.is_short && rounds.is_none() {
-            self.limit.get_or_insert(PRODUCTION_SPAN);
-        }
+        self.validate_parts()?;
         // With a time limit but no round count, run until the time is up.
         self.rounds = rounds.unwrap_or(if self.limit.is_some() { u32::MAX } else { self.rounds });
         ensure!(self.rounds > 0, "`--rounds` takes at least 1");
@@ -225,6 +220,22 @@ impl Arguments {
             "`--forgetful` belongs to `queue`, and is a control of its own"
         );
         Ok(self)
+    }
+
+    /// Rejects a selection of which something would not run, because the campaign would pass without it.
+    fn validate_parts(&self) -> Outcome {
+        for turn in self.turns.iter().flatten() {
+            ensure!(!self.is_short, "`--turns` belongs to `production` without `--short`");
+            let Some((_, part)) = TURNS.into_iter().find(|(name, _)| *name == turn.as_str()) else {
+                bail!("`--turns` takes some of {}, not `{turn}`", TURNS.map(|(name, _)| name).join(","));
+            };
+            ensure!(self.part.is_none_or(|it| it == part), "the turn `{turn}` belongs to the part `{}`", part.name());
+        }
+        ensure!(
+            !Part::selected(self).is_empty(),
+            "`--short`, `--planted` and `--turns none` run only the part `faults`"
+        );
+        Ok(())
     }
 
     /// Applies the default fault counts. Only power cuts can expose the injected bug.
@@ -281,7 +292,8 @@ mod tests {
         let planted = read("failover --planted").unwrap();
         assert_eq!(planted.faults, FaultCounts { kills: 0, cuts: 0, power: 6 });
         for (text, rounds, limit) in [
-            ("production --daemon old", u32::MAX, Some(PRODUCTION_SPAN)),
+            ("production --daemon old", 1, None),
+            ("production --minutes 15", u32::MAX, Some(Duration::from_secs(900))),
             ("production --rounds 2", 2, None),
             ("production --short", 1, None),
         ] {
@@ -290,6 +302,7 @@ mod tests {
         for wrong in [
             "crash --short",
             "crash --daemon old",
+            "crash --part faults",
             "order --planted",
             "failover --rounds 3",
             "failover --kills 0 --cuts 0 --power 0",

@@ -1,21 +1,24 @@
 //! The production campaign: runs many workloads on three nodes at once, injects partial faults, and checks that each
-//! fault is reported and harms nothing else.
+//! fault is reported and harms nothing else. In its other parts, a greedy account exhausts what the accounts share.
 //!
-//! To extend it, add a row to `workloads::WORKLOADS` or `faults::FAULTS`, or a check to `verdict`.
+//! To extend it, add a row to `workloads::WORKLOADS`, `faults::FAULTS` or `greed::TURNS`, or a check to `verdict`.
 //!
-//! In: a duration and a seed; NATS and the drivers of the client packages.
+//! In: a selection of parts and a seed; NATS and the drivers of the client packages.
 //! Out: for each event, when it arrived; for each fault, when it was named and when it cleared.
 //! Never: an arrival that only the daemon reports, or a limit on speed in the short form.
 //!
 //! Three nodes of a release build serve three accounts, with smaller capacities than by default. The load is small,
 //! because nodes and clients share one machine. The report lists the clients that did not run for lack of a toolchain.
-//! `BASCULE_DRIVERS` names a folder with `LANG/driver` already built. `--turns none` runs only the faults, and
-//! `--turns disk,quotas` runs only those turns of `greed`.
+//! `BASCULE_DRIVERS` names a folder with `LANG/driver` already built.
 //!
-//! The campaign passes if all of this holds:
+//! Each of the `parts` has a cluster and a report of its own, and `--part NAME` runs one alone. `--turns disk,quotas`
+//! runs only those turns of `greed`, and `--turns none` only the faults. Each fault happens once, to a victim that the
+//! seed chooses. `--rounds` and `--minutes` repeat the faults with other victims.
 //!
-//! - While `greed` runs, the other accounts are not refused and keep the audit records of their puts. The p99 from
-//!   their puts to arrival at most doubles.
+//! A part passes if all of this holds:
+//!
+//! - In each turn of `greed`, the other accounts are not refused and keep the audit records of their puts. They put at
+//!   least 50 events, and each arrives within 2 s. Their p99 is only reported, because it depends on the machine.
 //! - Every acknowledged event arrives, and each event on a bus is in its archive exactly once.
 //! - An ordered webhook and a FIFO queue get each key in order, and a repeated put gets the same ids.
 //! - An event that no fault touches arrives within 2 s of its put or due time. It has 10 s during a node's fault, and
@@ -25,7 +28,7 @@
 //! - Each fault is named within 30 s, is still named at its end, and clears within 60 s of its repair.
 //!
 //! `./x test` runs the form `--short`, with development builds, a fake broker, only the Rust client and the CLI, and no
-//! fourth account. After a failure, the nodes' logs are in `production-logs` beside the report.
+//! fourth account. After a failure, the nodes' logs are in `production-PART-logs` beside the report.
 
 pub mod cluster;
 mod faults;
@@ -33,6 +36,7 @@ mod greed;
 mod keys;
 mod machine;
 mod page;
+mod parts;
 pub mod programs;
 mod record;
 mod senders;
@@ -52,6 +56,7 @@ use tokio::task::JoinSet;
 
 use self::faults::{FAULTS, Fault, Span};
 pub use self::greed::TURNS;
+pub use self::parts::Part;
 use self::record::{Episode, Run};
 use self::senders::Senders;
 use self::world::World;
@@ -73,10 +78,18 @@ const BUGS: [(&str, &str); 3] = [
     ("token-before-commit", "in its archive"),
 ];
 
-/// Runs the campaign and writes its report.
+/// How a part ended.
+struct PartResult {
+    /// The verdict in words.
+    summary: String,
+    /// What is wrong.
+    findings: Vec<String>,
+}
+
+/// Runs the campaign and writes its reports.
 ///
 /// # Errors
-/// Fails if the cluster or a workload cannot be set up. What goes wrong later is in the verdict.
+/// Fails if the summary cannot be written, or a cluster with a planted bug cannot start. All else is in the verdict.
 pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     if !arguments.is_short && (world::installed_nats().is_none() || programs::driver_path("python").is_none()) {
         say("campaign production: NATS or the Python driver is missing; `./x campaign production` installs them");
@@ -84,12 +97,12 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     }
     say(&format!("campaign production: seed {}", arguments.seed));
     if !arguments.planted {
-        let findings = Box::pin(run_with(arguments, None)).await?;
-        return Ok(if findings.is_empty() { CampaignVerdict::Passed } else { CampaignVerdict::Failed });
+        return Box::pin(run_parts(arguments)).await;
     }
     let mut verdict = CampaignVerdict::Passed;
     for (bug, text) in BUGS {
-        if let Some(finding) = Box::pin(run_with(arguments, Some(bug))).await?.iter().find(|it| it.contains(text)) {
+        let result = Box::pin(run_part(arguments, Part::Faults, Some(bug))).await?;
+        if let Some(finding) = result.findings.iter().find(|it| it.contains(text)) {
             say(&format!("campaign production: the planted bug `{bug}` was found: {finding}"));
         } else {
             say(&format!("campaign production: FAILED: the planted bug `{bug}` was not found"));
@@ -99,8 +112,32 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     Ok(verdict)
 }
 
-/// Returns the findings.
-async fn run_with(arguments: &Arguments, bug: Option<&str>) -> Outcome<Vec<String>> {
+/// Runs the selected parts one after another. A part that fails does not stop the others.
+async fn run_parts(arguments: &Arguments) -> Outcome<CampaignVerdict> {
+    let (mut verdict, mut summaries) = (CampaignVerdict::Passed, Vec::new());
+    for part in Part::selected(arguments) {
+        say(&format!("campaign production: the part `{}` begins", part.name()));
+        let result = Box::pin(run_part(arguments, part, None)).await.unwrap_or_else(|error| PartResult {
+            summary: "FAILED: it stopped without a report".to_owned(),
+            findings: vec![format!("{error:#}")],
+        });
+        for finding in &result.findings {
+            say(&format!("WRONG: {finding}"));
+            verdict = CampaignVerdict::Failed;
+        }
+        summaries.push((part, result.summary));
+    }
+    for (part, summary) in &summaries {
+        say(&format!("campaign production, part `{}`: {summary}", part.name()));
+    }
+    if arguments.part.is_none() {
+        report::keep(arguments, &page::overview(arguments, &summaries))?;
+    }
+    Ok(verdict)
+}
+
+/// Runs a part on a new cluster. Without a planted bug, it also writes the part's report.
+async fn run_part(arguments: &Arguments, part: Part, bug: Option<&str>) -> Outcome<PartResult> {
     let (began, commit) = (Instant::now(), report::commit());
     let world = Arc::new(Box::pin(World::create(arguments, bug)).await?);
     let mut workers = workers::start(&world);
@@ -108,33 +145,28 @@ async fn run_with(arguments: &Arguments, bug: Option<&str>) -> Outcome<Vec<Strin
     world.await_arrivals().await?;
     say(&format!("{} workloads are running", world.lanes.len()));
     let began_ms = now_ms();
-    let greed = || Box::pin(greed::play(&world, arguments.turns.as_deref()));
-    let asked_turns = arguments.turns.as_ref().map(Vec::len);
-    let turns =
-        if world.is_short || asked_turns == Some(0) { None } else { world.note("a greedy account", greed().await) };
-    let episodes = if asked_turns > Some(0) { vec![] } else { Box::pin(inject_faults(&world, arguments)).await };
+    let (episodes, turns) = if part == Part::Faults {
+        (Box::pin(inject_faults(&world, arguments)).await, Vec::new())
+    } else {
+        let played = Box::pin(greed::play(&world, &senders, &part.turns(arguments))).await;
+        (Vec::new(), world.note("a greedy account", played).unwrap_or_default())
+    };
     let lanes = Box::pin(world.collect(senders.stop().await?)).await?;
     workers.shutdown().await;
-    let run = Run { began_ms, lanes, episodes, turns: turns.unwrap_or_default(), errors: world.errors() };
+    let run = Run { began_ms, lanes, episodes, turns, errors: world.errors() };
     let verdict = verdict::judge(&run, !arguments.is_short);
-    if bug.is_some() {
-        return Ok(verdict.findings);
+    let took = began.elapsed();
+    let page = page::Page { arguments, part, commit: &commit, world: &world, run: &run, verdict: &verdict, took };
+    let (summary, name) = (page.summary(), page::report_name(part));
+    if bug.is_none() {
+        report::keep_as(arguments, &name, &page.text())?;
+        if !verdict.findings.is_empty()
+            && let Some(folder) = &arguments.evidence
+        {
+            world.cluster.keep_logs(&folder.join(format!("{name}-logs"))).await?;
+        }
     }
-    let page = page::Page { arguments, commit: &commit, world: &world, run: &run, verdict: &verdict, began };
-    let (text, summary) = (page.text(), page.summary());
-    if !verdict.findings.is_empty()
-        && let Some(folder) = &arguments.evidence
-    {
-        world.cluster.keep_logs(&folder.join("production-logs")).await?;
-    }
-    // This prints the end of each node's log, which must not hide the verdict.
-    drop(world);
-    report::keep(arguments, &text)?;
-    for finding in &verdict.findings {
-        say(&format!("WRONG: {finding}"));
-    }
-    say(&format!("campaign production: {summary}"));
-    Ok(verdict.findings)
+    Ok(PartResult { summary, findings: verdict.findings })
 }
 
 /// Injects the lasting faults, and meanwhile the others in turn. To save time, the short form lets only the faults of

@@ -68,13 +68,21 @@ pub fn write(page: &Page<'_>) -> Outcome {
 /// # Errors
 /// Fails if the file cannot be written.
 pub fn keep(arguments: &Arguments, text: &str) -> Outcome {
-    let Some(folder) = &arguments.evidence else { return Ok(()) };
     let planted = match (arguments.planted, arguments.forgetful) {
         (true, _) => "-planted",
         (_, true) => "-forgetful",
         _ => "",
     };
-    let path = folder.join(format!("{}{planted}.md", arguments.name.word()));
+    keep_as(arguments, &format!("{}{planted}", arguments.name.word()), text)
+}
+
+/// Writes `text` as the report with this name, if reports were requested.
+///
+/// # Errors
+/// Fails if the file cannot be written.
+pub fn keep_as(arguments: &Arguments, name: &str, text: &str) -> Outcome {
+    let Some(folder) = &arguments.evidence else { return Ok(()) };
+    let path = folder.join(format!("{name}.md"));
     fs::create_dir_all(folder)?;
     fs::write(&path, text).with_context(|| format!("`{}`", path.display()))
 }

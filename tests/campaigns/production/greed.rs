@@ -4,8 +4,8 @@
 //! Out: the time of each turn; an error if the account met no limit, or another account met one.
 //! Never: a fault of a node.
 //!
-//! The account calls only as fast as it must, because processor time has no shares. These shares are not filled here,
-//! and have only unit tests:
+//! Each turn reaches its limit and then stays there, so that enough events of the others meet that state. The account
+//! paces its calls, because processor time has no shares. These shares are not filled here, and have only unit tests:
 //!
 //! - Records and attempts that wait to be written, DNS lookups, forwarders' attempts and a link's memory. Filling them
 //!   needs a stalled disk, name server or link, which delays all accounts by itself.
@@ -45,7 +45,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, anyhow, bail, ensure};
 use bascule_api::v1::{PutEventsRequestEntry, UpdateEventBusRequest};
 use bascule_tests::chance::{TestRng, now_ms};
 use bascule_tests::client::{Client, entry};
@@ -56,39 +56,42 @@ use self::resources::Rules;
 use super::PATIENCE;
 use super::cluster::Login;
 use super::machine::MachineProbe;
+use super::parts::Part;
 use super::record::Turn;
+use super::senders::Senders;
 use super::workloads::ACCOUNTS;
 use super::world::World;
 use crate::say;
 
-/// The names by which turns can be selected.
-pub const TURNS: [&str; 25] = [
-    "management-log",
+/// The turns in their order, each with the name that selects it and with its part.
+pub const TURNS: [(&str, Part); 25] = [
+    ("management-log", Part::Storage),
     // Early, while all records of the other accounts still fit their reserved shares.
-    "logs",
-    "short-work",
-    "delivery-log",
-    "collector",
-    "log-files",
-    "bodies",
-    "responses",
-    "signatures",
-    "links",
-    "schemas",
-    "discovery",
-    "ids",
-    "deliveries",
-    "window",
-    "probes",
-    "failing",
-    "region",
-    "timers",
-    "tasks",
-    "waiting",
-    "refusals",
-    "slots",
-    "quotas",
-    "disk",
+    ("logs", Part::Storage),
+    ("ids", Part::Storage),
+    ("quotas", Part::Storage),
+    ("disk", Part::Storage),
+    ("delivery-log", Part::Targets),
+    ("collector", Part::Targets),
+    ("log-files", Part::Targets),
+    ("deliveries", Part::Targets),
+    ("window", Part::Targets),
+    ("probes", Part::Targets),
+    ("region", Part::Targets),
+    ("failing", Part::Targets),
+    ("bodies", Part::Calls),
+    ("responses", Part::Calls),
+    ("signatures", Part::Calls),
+    ("links", Part::Calls),
+    ("refusals", Part::Calls),
+    ("slots", Part::Calls),
+    ("waiting", Part::Calls),
+    ("short-work", Part::Background),
+    ("schemas", Part::Background),
+    ("discovery", Part::Background),
+    ("timers", Part::Background),
+    // Last, because its tasks outlast the turn.
+    ("tasks", Part::Background),
 ];
 const GREEDY: &str = "333333333333";
 /// The account that shows in each turn that its own share is still there.
@@ -106,10 +109,17 @@ const SETTINGS: [&str; 7] = [
 const LISTENERS: [&str; 2] = ["listen.aws=127.0.0.1:0", "listen.console=127.0.0.1:0"];
 /// An empty queue, in the greedy account and in another.
 const QUEUE: &str = "held";
-/// The shortest turn, which gives the p99 about a thousand events of the others.
-const TURN: Duration = Duration::from_secs(60);
+/// How long the account stays at a limit. The others put more than a hundred events meanwhile, and one that waits for
+/// the account misses its time limit several times over.
+const HOLD: Duration = Duration::from_secs(10);
+/// The pause before and after a turn, in which the nodes free slots and write records.
+const SETTLE: Duration = Duration::from_secs(1);
+/// The timeout of a call that is meant to wait.
+const LONG_CALL: Duration = Duration::from_secs(60);
 /// The pause between two of its calls. The nodes and all clients share two cores, which no quota can divide.
 const PAUSE: Duration = Duration::from_millis(50);
+/// The events that each node gets in the turn `logs`. Its audit log is full after 400.
+const FLOOD_EVENTS: usize = 540;
 /// The most that another account's event may take.
 const DELIVERY_TIME: Duration = Duration::from_secs(2);
 
@@ -134,8 +144,8 @@ pub fn settings(folder: &Path, collector: SocketAddr) -> Outcome<Vec<String>> {
         .collect())
 }
 
-/// Plays the selected turns, or all. In the first, the account does nothing.
-pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Turn>> {
+/// Plays the turns with these names.
+pub async fn play(world: &World, senders: &Senders, names: &[&str]) -> Outcome<Vec<Turn>> {
     let login = world.cluster.create_accounts(&[GREEDY]).await?.remove(0);
     world.cluster.await_views().await?;
     let other_login = &world.lane("invoices")?.login;
@@ -144,40 +154,57 @@ pub async fn play(world: &World, selected: Option<&[String]>) -> Outcome<Vec<Tur
     for context in &greedy.login.contexts {
         greedy.clients.push(Client::connect(context).await?);
     }
-    let calm = async {
-        wait::let_pass(TURN, "the other turns are compared with this one").await;
-        Ok(())
-    };
     for client in greedy.both() {
         client.queue(QUEUE).await?;
     }
-    wait::let_pass(TURN, "slow first calls of the clients would make the comparison too easy").await;
-    let mut turns = vec![turn("nothing", calm).await?];
-    for name in TURNS.into_iter().filter(|name| selected.is_none_or(|all| all.iter().any(|it| it == name))) {
-        let mut rules = Rules::default();
+    let mut turns = Vec::new();
+    for name in names {
+        let (what, retries, mut rules) = (format!("the turn `{name}`"), senders.retries(), Rules::default());
         let played = Box::pin(greedy.play(name, &mut rules)).await;
-        turns.extend(world.note(&format!("the turn `{name}`"), played).unwrap_or_default());
+        turns.extend(world.note(&what, played).unwrap_or_default());
         rules.delete().await?;
+        let refused = senders.retries() - retries;
+        if refused > 0 {
+            world.note::<()>(&what, Err(anyhow!("{refused} puts of the others were refused and sent again")));
+        }
     }
     Ok(turns)
 }
 
 async fn turn(takes: &'static str, work: impl Future<Output = Outcome>) -> Outcome<Turn> {
     say(&format!("a greedy account takes: {takes}"));
-    let separate = || wait::let_pass(Duration::from_secs(3), "the campaign's own look-ups must not count for a turn");
-    separate().await;
+    let settle = || wait::let_pass(SETTLE, "one turn must not count for another");
+    settle().await;
     let (began_ms, probe) = (now_ms(), MachineProbe::start());
     work.await?;
     let (during_ms, machine) = (began_ms..now_ms(), probe.stop().await?);
-    separate().await;
+    settle().await;
     Ok(Turn { takes, during_ms, machine })
 }
 
-/// Calls `step` with 0, 1 and so on for one turn, at most once in each `interval`.
-async fn repeat(interval: Duration, mut step: impl AsyncFnMut(usize) -> Outcome) -> Outcome {
+/// Waits while the account keeps what it has taken.
+async fn hold() {
+    wait::let_pass(HOLD, "the others are measured meanwhile").await;
+}
+
+/// Calls `step` with 0, 1 and so on, at most once in each `interval`. It ends after `count` calls, but not before
+/// [`HOLD`] has passed. A count makes a slow machine take longer, where a time would leave the limit unmet.
+async fn repeat(count: usize, interval: Duration, mut step: impl AsyncFnMut(usize) -> Outcome) -> Outcome {
     let began = Instant::now();
-    for number in (0..).take_while(|_| began.elapsed() < TURN) {
+    for number in (0..).take_while(|number| *number < count || began.elapsed() < HOLD) {
         tokio::join!(Box::pin(step(number)), tokio::time::sleep(interval)).0?;
+    }
+    Ok(())
+}
+
+/// Like [`repeat`], until `step` returns that the account has met its limit, and for [`HOLD`] from then on.
+async fn exhaust(interval: Duration, mut step: impl AsyncFnMut(usize) -> Outcome<bool>) -> Outcome {
+    let (began, mut met, mut number) = (Instant::now(), None::<Instant>, 0);
+    while met.is_none_or(|at| at.elapsed() < HOLD) {
+        ensure!(met.is_some() || began.elapsed() < 2 * PATIENCE, "the account met no limit in {number} steps");
+        let is_met = tokio::join!(Box::pin(step(number)), tokio::time::sleep(interval)).0?;
+        met = met.or(is_met.then(Instant::now));
+        number += 1;
     }
     Ok(())
 }
@@ -206,7 +233,6 @@ impl Greedy<'_> {
             "window" => vec![Box::pin(window::play(self, rules)).await?],
             "probes" => vec![Box::pin(probes::play(self, rules)).await?],
             "failing" => vec![Box::pin(failing::play(self, rules)).await?],
-
             "schemas" => vec![Box::pin(schemas::play(self)).await?],
             "discovery" => vec![Box::pin(discovery::play(self)).await?],
             "ids" => vec![Box::pin(ids::play(self)).await?],
@@ -215,7 +241,8 @@ impl Greedy<'_> {
             "refusals" => vec![Box::pin(refusals::play(self)).await?],
             "slots" => Box::pin(slots::play(self)).await?,
             "quotas" => Box::pin(self.exceed_quotas()).await?,
-            _ => vec![Box::pin(disk::play(self)).await?],
+            "disk" => vec![Box::pin(disk::play(self)).await?],
+            _ => bail!("there is no such turn"),
         })
     }
 
@@ -248,14 +275,10 @@ impl Greedy<'_> {
         let (own, others) = (self.records(&[GREEDY]).await?, self.records(&ACCOUNTS).await?);
         let request = UpdateEventBusRequest { audit_full_events: Some(true), ..Default::default() };
         self.clients[0].session().event_buses().update_event_bus(request.clone()).await?;
-        let flood = async {
-            for client in self.clients.iter().cycle().take(3 * 400) {
-                client.put_one(noise(&mut random, 50_000)).await?;
-                tokio::time::sleep(PAUSE).await;
-            }
-            Ok(())
-        };
-        let played = turn("the audit log and the history", flood).await?;
+        let flood = repeat(self.clients.len() * FLOOD_EVENTS, PAUSE / 2, async |number| {
+            self.clients[number % self.clients.len()].put_one(noise(&mut random, 50_000)).await.map(drop)
+        });
+        let played = turn("the audit log and the history", Box::pin(flood)).await?;
         let request = UpdateEventBusRequest { audit_full_events: Some(false), ..request };
         self.clients[0].session().event_buses().update_event_bus(request).await?;
         let reader = self.management().await?;
@@ -282,17 +305,16 @@ impl Greedy<'_> {
         Ok(turns)
     }
 
-    /// Puts until every node has refused for this quota, and for at least one turn.
+    /// Puts until every node has refused for this quota, and stays there.
     async fn exceed(&self, quota: &str, bytes: usize) -> Outcome {
-        let (began, mut refusing, mut random) = (Instant::now(), BTreeSet::new(), TestRng::from_env("greed"));
-        while refusing.len() < self.clients.len() || began.elapsed() < TURN {
-            ensure!(began.elapsed() < PATIENCE, "only {} nodes enforce `{quota}`", refusing.len());
-            for (node, client) in self.clients.iter().enumerate() {
-                let result = client.try_put(vec![noise(&mut random, bytes); 10]).await;
-                refusing.extend(format!("{result:?}").contains(quota).then_some(node));
-                tokio::time::sleep(PAUSE).await;
-            }
-        }
-        Ok(())
+        let (mut refusing, mut random) = (BTreeSet::new(), TestRng::from_env("greed"));
+        let take_all = exhaust(PAUSE, async |number| {
+            let node = number % self.clients.len();
+            let result = self.clients[node].try_put(vec![noise(&mut random, bytes); 10]).await;
+            refusing.extend(format!("{result:?}").contains(quota).then_some(node));
+            Ok(refusing.len() == self.clients.len())
+        });
+        let played = Box::pin(take_all).await;
+        played.with_context(|| format!("{} nodes enforce `{quota}`", refusing.len()))
     }
 }

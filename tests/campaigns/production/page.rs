@@ -1,30 +1,52 @@
-//! Formats the report of the production campaign.
+//! Formats the reports of the production campaign.
 
 use std::fmt::Write as _;
-use std::time::Instant;
+use std::time::Duration;
 
+use super::parts::{PART_TIME, Part};
 use super::record::Run;
-use super::verdict::{self, Exposure, Verdict};
+use super::verdict::{self, Exposure, TurnCounts, Verdict};
 use super::workloads::{ACCOUNTS, Destination, Package, Sender, WORKLOADS, Workload};
 use super::world::World;
 use crate::arguments::Arguments;
 use crate::report;
 
-/// The content of the report.
+/// The name of a part's report, without its extension.
+pub(super) fn report_name(part: Part) -> String {
+    format!("production-{}", part.name())
+}
+
+/// The page with the result of each part that ran.
+pub(super) fn overview(arguments: &Arguments, summaries: &[(Part, String)]) -> String {
+    let Arguments { typed, seed, .. } = arguments;
+    let mut text = format!("# Campaign `production`\n\n`./x campaign {typed}`, with seed {seed}.\n\n");
+    text += &header("part | result");
+    for (part, summary) in summaries {
+        let _ = writeln!(text, "| [{}]({}.md) | {summary} |", part.name(), report_name(*part));
+    }
+    text
+}
+
+/// The content of a part's report.
 pub(super) struct Page<'a> {
     pub(super) arguments: &'a Arguments,
+    pub(super) part: Part,
     pub(super) commit: &'a str,
     pub(super) world: &'a World,
     pub(super) run: &'a Run,
     pub(super) verdict: &'a Verdict,
-    pub(super) began: Instant,
+    pub(super) took: Duration,
 }
 
 impl Page<'_> {
     /// The verdict in words.
     pub(super) fn summary(&self) -> String {
         let events: usize = self.verdict.figures.iter().map(|figures| figures.account.expected).sum();
-        let size = format!("{} workloads, {events} events, {} faults", self.run.lanes.len(), self.run.episodes.len());
+        let played = match self.part {
+            Part::Faults => format!("{} faults", self.run.episodes.len()),
+            _ => format!("{} turns", self.run.turns.len()),
+        };
+        let size = format!("{} workloads, {events} events, {played}, in {}", self.run.lanes.len(), duration(self.took));
         match self.verdict.findings.len() {
             0 => format!("PASSED: {size}"),
             count => format!("FAILED: {size}, {count} findings"),
@@ -38,6 +60,10 @@ impl Page<'_> {
         } else {
             ("nats-server", limits())
         };
+        let (goal, played) = match self.part {
+            Part::Faults => ("every fault is named while it lasts and clears after its repair", self.faults()),
+            _ => ("a greedy account harms no other", self.turns()),
+        };
         let left_out: Vec<_> = WORKLOADS.iter().map(|it| it.name).filter(|it| self.world.lane(it).is_err()).collect();
         let rows = [
             ("commit", format!("{}, {}", self.commit, report::profile())),
@@ -48,17 +74,17 @@ impl Page<'_> {
             ("cluster", format!("3 nodes, {} shard groups", self.world.cluster.groups)),
             ("broker", broker.to_owned()),
             ("clients that did not run", if left_out.is_empty() { "none".to_owned() } else { left_out.join(", ") }),
-            ("took", format!("{} s", self.began.elapsed().as_secs())),
+            ("took", duration(self.took)),
         ];
         format!(
-            "# Campaign `production`\n\n\
-             All workloads run at once. The campaign passes if every acknowledged event arrives, if those that pass a bus are archived once,\n\
-             and if every fault is named while it lasts and clears after its repair.\n\n\
-             {limits}\n\n| | |\n|---|---|\n{}\n{}{}\n{}\n**{}**\n{}",
+            "# Campaign `production`, part `{}`\n\n\
+             All workloads run at once. The part passes if every acknowledged event arrives, if those that pass a bus are archived once,\n\
+             and if {goal}.\n\n\
+             {limits}\n\n| | |\n|---|---|\n{}\n{}{}\n{played}\n**{}**\n{}",
+            self.part.name(),
             rows.map(|(name, value)| format!("| {name} | {value} |\n")).concat(),
             self.counts(),
             if *is_short { String::new() } else { self.delays() },
-            self.faults(),
             self.summary(),
             self.verdict.findings.iter().map(|wrong| report::finding(wrong)).collect::<String>(),
         )
@@ -91,15 +117,27 @@ impl Page<'_> {
                     });
             let _ = writeln!(text, "| {} | {} |", record.name, cells.join(" | "));
         }
-        text += &format!(
-            "\n{}",
-            header("one account takes | p50 of the others, ms | p99 | maximum | p99 without stalls | the machine")
+        text
+    }
+
+    fn turns(&self) -> String {
+        let mut text = format!(
+            "In each turn, the other accounts must put at least {} events, and all must arrive in time.\n\
+             The times from put to arrival, in ms, and the machine's load are only reported.\n\n",
+            verdict::LEAST_EVENTS_IN_TURN
+        );
+        text += &header(
+            "seconds | one account takes | puts of the others | failed | in time | p50 | p99 | maximum | p99 without stalls | the machine",
         );
         for turn in &self.run.turns {
             let ms = |percent| verdict::percentile_ms(&self.verdict.figures, turn, percent);
             let cells = [ms(50), ms(99), ms(100), verdict::p99_without_stalls_ms(&self.verdict.figures, turn)]
                 .map(|ms| ms.map(|ms| ms.to_string()).unwrap_or_default());
-            let _ = writeln!(text, "| {} | {} | {} |", turn.takes, cells.join(" | "), turn.machine);
+            let [from, to] = [turn.during_ms.start, turn.during_ms.end].map(|ms| verdict::second(self.run, ms));
+            let TurnCounts { puts, failed, in_time } = verdict::turn_counts(self.run, &self.verdict.figures, turn);
+            let (takes, times, machine) = (turn.takes, cells.join(" | "), &turn.machine);
+            let _ =
+                writeln!(text, "| {from} to {to} | {takes} | {puts} | {failed} | {in_time} | {times} | {machine} |");
         }
         text
     }
@@ -115,6 +153,14 @@ impl Page<'_> {
         }
         text
     }
+}
+
+fn duration(took: Duration) -> String {
+    let seconds = took.as_secs();
+    if took > PART_TIME {
+        return format!("{seconds} s, which is more than the {} minutes planned for a part", PART_TIME.as_secs() / 60);
+    }
+    format!("{seconds} s")
 }
 
 fn limits() -> String {

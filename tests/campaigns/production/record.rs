@@ -14,7 +14,7 @@ pub struct Run {
     pub lanes: Vec<LaneRecord>,
     /// The injected faults.
     pub episodes: Vec<Episode>,
-    /// The turns of the greedy account. In the first, it takes nothing.
+    /// The turns of the greedy account.
     pub turns: Vec<Turn>,
     /// Clients that gave up, and steps of the campaign that failed.
     pub errors: Vec<String>,

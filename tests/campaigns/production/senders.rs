@@ -58,6 +58,11 @@ impl Senders {
         Self(world.lanes.iter().map(start).collect())
     }
 
+    /// How often a put was refused and sent again. Its final outcome does not show that.
+    pub fn retries(&self) -> u64 {
+        self.0.iter().map(Producers::retries).sum()
+    }
+
     /// Waits for the puts in flight, and returns the puts of each lane.
     pub async fn stop(self) -> Outcome<Vec<Vec<SentEvent>>> {
         self.0.iter().for_each(|producers| producers.hold(true));

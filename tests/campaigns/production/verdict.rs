@@ -1,8 +1,8 @@
 //! Decides from the record of a run whether the campaign has passed.
 //!
-//! In: puts, arrivals and faults, with their times.
+//! In: puts, arrivals, faults and turns, with their times.
 //! Out: findings, and the figures of each workload.
-//! Never: I/O, a clock, or a pass for a workload that was not measured.
+//! Never: I/O, a clock, a finding from a percentile, or a pass for a workload or turn that was not measured.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,6 +26,8 @@ pub const PAUSE_LIMIT_MS: u64 = 10_000 + ARRIVAL_LIMIT_MS;
 pub const NAMING_LIMIT_MS: u64 = 30_000;
 /// The time in which a repaired fault must clear.
 pub const CLEARING_LIMIT_MS: u64 = 60_000;
+/// The events that the other accounts must put in a turn. The workloads offer more than twice as many in the shortest.
+pub const LEAST_EVENTS_IN_TURN: usize = 50;
 /// The default visibility timeout of a queue.
 const VISIBILITY_MS: u64 = 30_000;
 
@@ -67,6 +69,17 @@ pub struct Figures {
     pub delays: BTreeMap<Exposure, Vec<(u64, u64)>>,
 }
 
+/// What became of the other accounts' events in one turn.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TurnCounts {
+    /// The events that they put.
+    pub puts: usize,
+    /// Those that were not acknowledged.
+    pub failed: usize,
+    /// Those that were acknowledged, and arrived within their limit.
+    pub in_time: usize,
+}
+
 /// The result of a run.
 #[derive(Debug)]
 pub struct Verdict {
@@ -98,29 +111,39 @@ pub fn judge(run: &Run, is_timed: bool) -> Verdict {
         let what = format!("{} ({}, second {})", episode.fault, episode.victim, second(run, episode.began_ms));
         verdict.findings.extend(reporting(episode, is_timed).iter().map(|text| format!("{what}: {text}")));
     }
-    let p99 = |turn| percentile_ms(&verdict.figures, turn, 99);
-    let calm_ms = baseline_ms(run.turns.iter().map(p99).collect());
-    for turn in &run.turns {
-        let wrong = match p99(turn) {
-            Some(ms) if ms <= 2 * calm_ms => continue,
-            Some(ms) => {
-                let rest = p99_without_stalls_ms(&verdict.figures, turn).map(|ms| format!(" ({ms} without stalls)"));
-                format!("the p99 of the others rose from {calm_ms} to {ms} ms{}", rest.unwrap_or_default())
-            }
-            None => "no event of the others was measured".to_owned(),
-        };
-        verdict.findings.push(format!("while one account took {}, {wrong}", turn.takes));
+    for turn in run.turns.iter().filter(|_| is_timed) {
+        let found = isolation(turn_counts(run, &verdict.figures, turn));
+        verdict.findings.extend(found.iter().map(|text| format!("while one account took {}, {text}", turn.takes)));
     }
     verdict
 }
 
-/// The p99 that all turns are compared with: that of the first, in which the greedy account does nothing. If noise has
-/// raised it above the median of all turns, it would hide slow ones, so the median takes its place.
-fn baseline_ms(mut turns: Vec<Option<u64>>) -> u64 {
-    let first = turns.first().copied().flatten().unwrap_or_default();
-    turns.retain(Option::is_some);
-    turns.sort_unstable();
-    first.min(turns.get(turns.len() / 2).copied().flatten().unwrap_or_default())
+/// Counts the events of all workloads that were put, or were due, during a turn.
+pub fn turn_counts(run: &Run, figures: &[Figures], turn: &Turn) -> TurnCounts {
+    let sent = run.lanes.iter().flat_map(|lane| &lane.sent).filter(|sent| turn.during_ms.contains(&sent.began_ms));
+    let in_time = figures.iter().flat_map(|it| &it.delays).map(|(exposure, delays)| {
+        delays.iter().filter(|(ms, put_ms)| *ms <= exposure.limit_ms() && turn.during_ms.contains(put_ms)).count()
+    });
+    TurnCounts {
+        puts: sent.clone().count(),
+        failed: sent.filter(|sent| !is_acknowledged(sent)).count(),
+        in_time: in_time.sum(),
+    }
+}
+
+/// The checks of each workload also find a failed or late event, but they cannot say which turn caused it.
+fn isolation(TurnCounts { puts, failed, in_time }: TurnCounts) -> Vec<String> {
+    let (mut found, late) = (Vec::new(), puts.saturating_sub(failed + in_time));
+    if puts < LEAST_EVENTS_IN_TURN {
+        found.push(format!("the others put only {puts} events, and a verdict needs {LEAST_EVENTS_IN_TURN}"));
+    }
+    if failed > 0 {
+        found.push(format!("{failed} of {puts} puts of the others failed"));
+    }
+    if late > 0 {
+        found.push(format!("{late} of {puts} events of the others did not arrive in time"));
+    }
+    found
 }
 
 /// A percentile of the time from put to arrival, over all events that were put during a turn. The runs of

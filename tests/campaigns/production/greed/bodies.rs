@@ -14,7 +14,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::time::{sleep, sleep_until};
 use tokio_rustls::client::TlsStream;
 
-use super::{Greedy, TURN, Turn, turn};
+use super::{Greedy, Turn, turn};
 
 /// The largest request.
 const BODY_BYTES: usize = 4 << 20;
@@ -24,6 +24,8 @@ const SENDERS: u8 = 70;
 const ADDRESSES: u8 = 7;
 /// The endpoint waits this long for a body.
 const BODY_TIME: Duration = Duration::from_secs(10);
+/// The senders begin within one [`BODY_TIME`], and all hold their requests for a second one.
+const SPAN: Duration = BODY_TIME.saturating_mul(2);
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let to = greedy.world.cluster.of_first_node(Daemon::aws).await?;
@@ -32,7 +34,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let hold = |sender: u8| async move {
         let (began, mut is_refused) = (Instant::now(), false);
         sleep(BODY_TIME * u32::from(sender) / u32::from(SENDERS)).await;
-        while began.elapsed() < TURN {
+        while began.elapsed() < SPAN {
             let next = Instant::now() + BODY_TIME;
             let mut stream = connect(own, 2 + sender % ADDRESSES, to).await?;
             // A connection counts for an account from its first call.
@@ -45,7 +47,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     };
     let send_large = async {
         let began = Instant::now();
-        while began.elapsed() < TURN {
+        while began.elapsed() < SPAN {
             put(&mut connect(&other, 1, to).await?, 900_000).await.context("another account was refused")?;
             sleep(BODY_TIME / 4).await;
         }

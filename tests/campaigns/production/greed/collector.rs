@@ -16,7 +16,9 @@ use super::{Greedy, PAUSE, Turn, noise, repeat, turn};
 const BUS: &str = "exported";
 /// Below the timeout of a call to the collector.
 const REPLY_TIME: Duration = Duration::from_secs(4);
-/// The other account puts one event after this many pauses.
+/// Their records are almost twice the node's whole queue.
+const EVENTS: usize = 1_200;
+/// The other account puts one event after this many.
 const OTHER_INTERVAL: usize = 40;
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
@@ -27,7 +29,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     }
     let (mut random, mut expected) = (TestRng::from_env("greed"), Vec::new());
     let mut event = |bytes| PutEventsRequestEntry { event_bus_name: BUS.to_owned(), ..noise(&mut random, bytes) };
-    let flood = repeat(PAUSE, async |number| {
+    let flood = repeat(EVENTS, PAUSE / 2, async |number| {
         if number % OTHER_INTERVAL == 0 {
             expected.push(greedy.other.put_one(event(1_000)).await?);
         }

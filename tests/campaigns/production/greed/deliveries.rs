@@ -4,24 +4,28 @@ use std::time::{Duration, Instant};
 
 use anyhow::ensure;
 use bascule_api::v1::PutEventsRequestEntry;
+use bascule_tests::Outcome;
 use bascule_tests::chance::TestRng;
 use bascule_tests::client::{signing, target_with_longest_timeout};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::{Outcome, wait};
 use tokio::task::block_in_place;
 
 use super::resources::{Rules, copies};
-use super::{Greedy, TURN, Turn, noise, turn};
+use super::{Greedy, Turn, exhaust, noise, turn};
 
 /// Rules of five targets each, the size and number of their events, and the pause after each. Without the account's
 /// share, either would leave nothing to the other accounts.
 const LOADS: [(&str, usize, usize, usize, Duration); 2] = [
     ("the attempts in flight", 4, 100, 40, Duration::from_millis(250)),
-    ("the memory of deliveries", 1, 700_000, 24, Duration::from_millis(1_500)),
+    ("the memory of deliveries", 1, 700_000, 24, Duration::from_millis(500)),
 ];
 /// Both shares hold more calls than this, even if all events are in one shard group.
 const LEAST_CALLS: usize = 50;
 const TARGETS: usize = 5;
+/// They must have begun by then. After a minute the first calls time out, and others take their place.
+const BEGIN_TIME: Duration = Duration::from_secs(54);
+/// The pause between two counts, each of which reads all bodies.
+const COUNT_PAUSE: Duration = Duration::from_secs(2);
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let (client, mut random, mut turns) = (&greedy.clients[0], TestRng::from_env("greed"), Vec::new());
@@ -38,9 +42,15 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
                 client.put_one(PutEventsRequestEntry { source: source.clone(), ..noise(&mut random, bytes) }).await?;
                 tokio::time::sleep(pause).await;
             }
-            // The first calls time out after a whole turn, and others then take their place.
-            wait::let_pass((TURN * 9 / 10).saturating_sub(began.elapsed()), "the others are measured meanwhile").await;
-            Ok(())
+            let mut begun = 0;
+            let await_calls = exhaust(COUNT_PAUSE, async |_| {
+                if begun < LEAST_CALLS {
+                    ensure!(began.elapsed() < BEGIN_TIME, "{name}: only {begun} calls began");
+                    begun = block_in_place(|| receiver.records())?.len();
+                }
+                Ok(begun >= LEAST_CALLS)
+            });
+            Box::pin(await_calls).await
         };
         turns.push(turn(name, Box::pin(take_all)).await?);
         let (begun, all) = (block_in_place(|| receiver.records())?.len(), count * TARGETS * events);

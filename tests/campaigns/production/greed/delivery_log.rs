@@ -14,11 +14,13 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::net::unix::pipe;
 use tokio::time::{sleep, timeout};
 
-use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, noise, turn};
+use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, Turn, noise, turn};
 
 const PIPE: &str = "delivery.log";
 /// Without the account's share, they would leave little of the memory to other buses.
 const BUSES: usize = 8;
+/// Their unread records are more than the whole memory.
+const EVENTS: usize = 1_200;
 const EVENT_BYTES: usize = 50_000;
 /// One record is read after this many pauses.
 const READ_INTERVAL: usize = 5;
@@ -45,8 +47,8 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         let mut random = TestRng::from_env("greed");
         let mut event =
             |bus| PutEventsRequestEntry { event_bus_name: bus_name(bus), ..noise(&mut random, EVENT_BYTES) };
-        for pauses in 0..(TURN.as_millis() / PAUSE.as_millis()) as usize {
-            let (put, ()) = tokio::join!(greedy.clients[0].put_one(event(pauses % BUSES)), sleep(PAUSE));
+        for pauses in 0..EVENTS {
+            let (put, ()) = tokio::join!(greedy.clients[0].put_one(event(pauses % BUSES)), sleep(PAUSE / 2));
             put?;
             if pauses % OTHER_INTERVAL == 0 {
                 expected.push(greedy.other.put_one(event(0)).await?);

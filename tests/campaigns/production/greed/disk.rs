@@ -16,15 +16,15 @@ use rustix::fs::{FallocateFlags, fallocate, statvfs};
 use tokio::task::block_in_place;
 use tonic::Status;
 
-use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, HOLD, OTHER, PAUSE, Turn, turn};
 
 /// What is kept free above `storage.refuse_free`.
 const ROOM_BYTES: u64 = 96 << 20;
-/// Each stores the event again, so that the share is reached within a turn.
-const ARCHIVES: usize = 3;
+/// Each stores the event again, so that the share is reached within a minute.
+const ARCHIVES: usize = 5;
 /// The random text in one record of the management log, and the calls after each pause.
 const RECORD_BYTES: usize = 20_000;
-const CALLS: usize = 4;
+const CALLS: usize = 8;
 /// The most that one simulation takes.
 const POLICIES: usize = 8;
 
@@ -74,13 +74,15 @@ pub(super) async fn fill_management_log(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let seen = statvfs(std::env::temp_dir())?;
     let most_calls = 2 * (seen.f_blocks * seen.f_frsize / 1_000 + ROOM_BYTES) / RECORD_BYTES as u64;
     let take_all = async {
-        let (began, mut random, mut ticks) = (Instant::now(), TestRng::from_env("greed"), tokio::time::interval(PAUSE));
-        let (mut calls, mut is_refused) = (0, false);
-        while !is_refused || began.elapsed() < TURN {
-            ensure!(is_refused || calls < most_calls, "{calls} calls did not use up the share");
+        let (mut random, mut ticks) = (TestRng::from_env("greed"), tokio::time::interval(PAUSE));
+        let (mut calls, mut refused) = (0, None::<Instant>);
+        while refused.is_none_or(|at| at.elapsed() < HOLD) {
+            ensure!(refused.is_some() || calls < most_calls, "{calls} calls did not use up the share");
             for _ in 0..CALLS {
                 match simulate(&greedy.clients[0], large_read(&mut random, GREEDY)).await {
-                    Err(refusal) if refusal.message().contains("`AuditLogShare`") => is_refused = true,
+                    Err(refusal) if refusal.message().contains("`AuditLogShare`") => {
+                        refused = refused.or(Some(Instant::now()));
+                    }
                     result => result?,
                 }
             }

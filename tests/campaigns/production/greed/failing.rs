@@ -1,6 +1,8 @@
 //! The greedy account has thousands of targets at a broker that is down. They take one node's clients of brokers, checks
 //! of failing targets, attempts for the history, series of metrics, and rules with metrics of their backlog.
 
+use std::time::Duration;
+
 use anyhow::ensure;
 use bascule_api::v1::{ExplainEventRequest, PutEventsRequestEntry};
 use bascule_tests::client::entry;
@@ -10,11 +12,13 @@ use bascule_tests::peers::{self, nats};
 use bascule_tests::{Outcome, wait};
 
 use super::resources::{Rules, copies};
-use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, Turn, hold, turn};
 
 const BUSES: usize = 4;
 const RULES: usize = 1_050;
 const TARGETS_PER_RULE: usize = 4;
+/// The targets begin to fail within this time. All at once, their first retries would take the processors.
+const SPAN: Duration = Duration::from_secs(60);
 
 pub(super) async fn play(greedy: &Greedy<'_>, rules: &mut Rules) -> Outcome<Turn> {
     let (proxy, [own, other]) = (Proxy::start()?, greedy.both());
@@ -34,11 +38,11 @@ pub(super) async fn play(greedy: &Greedy<'_>, rules: &mut Rules) -> Outcome<Turn
         }
     }
     let take_all = async {
-        // Within one turn, the first retries of all targets would take much of the processors.
-        let mut ticks = tokio::time::interval(2 * TURN / RULES as u32);
+        let mut ticks = tokio::time::interval(SPAN / RULES as u32);
         for number in 0..RULES {
             tokio::join!(own.put_one(event(number)), ticks.tick()).0?;
         }
+        hold().await;
         Ok(())
     };
     let played = turn("clients of brokers, checks of targets and metrics", Box::pin(take_all)).await?;

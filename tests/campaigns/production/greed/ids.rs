@@ -8,11 +8,11 @@ use bascule_tests::daemon::Daemon;
 use bascule_tests::https::{Caller, Connection, SignedBody};
 use futures_util::future::join_all;
 
-use super::{GREEDY, Greedy, OTHER, PATIENCE, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, HOLD, OTHER, PATIENCE, PAUSE, Turn, turn};
 
 const SECRET: &str = "the secret of the campaign";
 /// Each sends one webhook after a pause.
-const SENDERS: usize = 12;
+const SENDERS: usize = 24;
 /// An id decides the shard group, so this many reach all of them.
 const IDS_FOR_ALL_GROUPS: usize = 100;
 
@@ -33,7 +33,8 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         for _ in 0..SENDERS {
             connections.push(caller.keep_alive(address).await?);
         }
-        while refused_in_a_row < IDS_FOR_ALL_GROUPS || began.elapsed() < TURN {
+        let mut full = None::<Instant>;
+        while refused_in_a_row < IDS_FOR_ALL_GROUPS || full.is_none_or(|at| at.elapsed() < HOLD) {
             ensure!(began.elapsed() < 2 * PATIENCE, "the ids of {} webhooks were not too many", ids.start);
             for result in join_all(connections.iter_mut().zip(&mut ids).map(|(to, id)| send(to, GREEDY, id))).await {
                 refused_in_a_row = match result {
@@ -41,6 +42,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
                     result => result.map(|_| 0)?,
                 };
             }
+            full = full.or((refused_in_a_row >= IDS_FOR_ALL_GROUPS).then(Instant::now));
             ticks.tick().await;
         }
         let mut connection = caller.keep_alive(address).await?;

@@ -11,6 +11,10 @@ use super::{DELIVERY_TIME, GREEDY, Greedy, OTHER, PAUSE, Turn, repeat, turn};
 
 const FOLDER: &str = "log-targets";
 const FILES: usize = 100;
+/// The writes to each file. From the second on, the file may have been closed in between.
+const ROUNDS: usize = 3;
+/// The other account's lines, which last as long as those rounds.
+const OTHER_LINES: usize = 8;
 
 pub(super) fn setting(folder: &Path) -> String {
     format!("delivery.log_folder={}", folder.join(FOLDER).display())
@@ -26,8 +30,8 @@ pub(super) async fn play(greedy: &Greedy<'_>, rules: &mut Rules) -> Outcome<Turn
         add(own, GREEDY, number).await?;
     }
     let others_rule = add(other, OTHER, FILES).await?;
-    let take_all = repeat(PAUSE, async |number| own.put_one(event(number % FILES)).await.map(drop));
-    let write = repeat(DELIVERY_TIME, async |_| {
+    let take_all = repeat(ROUNDS * FILES, PAUSE, async |number| own.put_one(event(number % FILES)).await.map(drop));
+    let write = repeat(OTHER_LINES, DELIVERY_TIME, async |_| {
         other.put_one(event(FILES)).await?;
         other.settled("", &others_rule, DELIVERY_TIME).await.map(drop)
     });

@@ -14,6 +14,10 @@ use super::resources::Rules;
 use super::{DELIVERY_TIME, GREEDY, Greedy, OTHER, PATIENCE, PAUSE, Turn, repeat, turn};
 
 const EVENTS_PER_SECOND: u32 = 50;
+/// Of ten events each, at four times that rate.
+const PUTS: usize = 240;
+/// The other account's events, which last as long as those puts.
+const OTHER_EVENTS: usize = 6;
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let (far, operator) = (Box::pin(Region::start(&Region::plan(TO, 1))).await?, greedy.management().await?);
@@ -30,8 +34,8 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         ensure!(first.iter().all(|it| it.delivered == 1), "{first:?}");
         names.push(name);
     }
-    let take_all = repeat(PAUSE, async |_| own.put(vec![event(); 10]).await.map(drop));
-    let forward = repeat(DELIVERY_TIME, async |_| {
+    let take_all = repeat(PUTS, PAUSE, async |_| own.put(vec![event(); 10]).await.map(drop));
+    let forward = repeat(OTHER_EVENTS, DELIVERY_TIME, async |_| {
         other.put_one(event()).await?;
         other.settled("", &names[1], DELIVERY_TIME).await.map(drop)
     });

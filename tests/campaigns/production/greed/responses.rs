@@ -18,11 +18,13 @@ use hyper::{Request, Response};
 use hyper_util::rt::TokioIo;
 
 use super::resources::{access_key, fill_queue};
-use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, bodies, repeat, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, bodies, exhaust, turn};
 
 const QUEUE: &str = "large";
 /// The receivers use this many loopback addresses, so that none meets the limit of one address.
 const ADDRESSES: usize = 5;
+/// They are more than the endpoint's whole memory.
+const MOST_RESPONSES: usize = 60;
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let mut keys = Vec::new();
@@ -31,24 +33,22 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         fill_queue(client, QUEUE, 1, &"&".repeat(1_000_000)).await?;
         keys.push(access_key(client, format!("app-{account}")).await?);
     }
-    let (to, mut held, mut is_refused) = (greedy.world.cluster.of_first_node(Daemon::aws).await?, Vec::new(), false);
-    let take_all = repeat(20 * PAUSE, async |number| {
+    let (to, mut held) = (greedy.world.cluster.of_first_node(Daemon::aws).await?, Vec::new());
+    let take_all = exhaust(5 * PAUSE, async |number| {
         let response = receive(&keys[0], GREEDY, 2 + (number % ADDRESSES) as u8, to).await?;
         if response.status() == 200 {
             held.push(response);
-            return Ok(());
+            ensure!(held.len() <= MOST_RESPONSES, "{} unread responses were not too many", held.len());
+            return Ok(false);
         }
         let refusal = format!("{:?}", response.collect().await?.to_bytes());
         ensure!(refusal.contains("too many large"), "after {} responses: {refusal}", held.len());
-        is_refused = true;
         let body = receive(&keys[1], OTHER, 1, to).await?.collect().await?.to_bytes();
         ensure!(body.len() > 1_000_000, "another account was refused: {body:?}");
-        tokio::time::sleep(100 * PAUSE).await;
-        Ok(())
+        tokio::time::sleep(40 * PAUSE).await;
+        Ok(true)
     });
-    let played = turn("the responses of the AWS endpoint", Box::pin(take_all)).await?;
-    ensure!(is_refused, "{} unread responses were not too many", held.len());
-    Ok(played)
+    turn("the responses of the AWS endpoint", Box::pin(take_all)).await
 }
 
 async fn receive(key: &Credentials, account: &str, host: u8, to: SocketAddr) -> Outcome<Response<Incoming>> {

@@ -1,7 +1,5 @@
 //! The greedy account enforces more schemas than a node keeps compiled for it. Another account's schema is still kept.
 
-use std::time::Instant;
-
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{CreateRegistryRequest, CreateSchemaRequest, CreateValidatorRequest, SchemaType, ValidationMode};
 use bascule_tests::Outcome;
@@ -9,7 +7,7 @@ use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::Daemon;
 use serde_json::{Map, json};
 
-use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, repeat, turn};
 
 /// Together they need more than the node's whole memory for schemas.
 const SCHEMAS: usize = 200;
@@ -26,14 +24,9 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     }
     greedy.world.cluster.await_views().await?;
     let event = |number| entry(&format!("shop-{number}"), "order", r#"{"p0":"a"}"#);
-    let take_all = async {
-        let began = Instant::now();
-        for number in (0..).take_while(|number| *number < SCHEMAS || began.elapsed() < TURN) {
-            greedy.clients[0].put_one(event(number % SCHEMAS)).await?;
-            tokio::time::sleep(PAUSE).await;
-        }
-        Ok(())
-    };
+    // The memory is full after the first round.
+    let take_all =
+        repeat(2 * SCHEMAS, PAUSE, async |number| greedy.clients[0].put_one(event(number % SCHEMAS)).await.map(drop));
     let played = turn("the memory for compiled schemas", Box::pin(take_all)).await?;
     let not_kept = async || {
         let metrics = greedy.world.cluster.of_first_node(Daemon::metrics).await?;

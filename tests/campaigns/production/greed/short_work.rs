@@ -13,7 +13,7 @@ use bascule_tests::principals::allow;
 use futures_util::future::try_join_all;
 
 use super::resources::fill_queue;
-use super::{GREEDY, Greedy, OTHER, TURN, Turn, repeat, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, repeat, turn};
 
 #[derive(Debug, Clone, Copy)]
 enum Work {
@@ -40,14 +40,14 @@ const WORK: [(Work, usize); 9] = [
     (Work::Count, 100),
     (Work::ProviderCall, 20),
 ];
-const ROUNDS: u32 = 2;
+const ROUNDS: usize = 2;
 const QUEUE: &str = "counted";
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     for client in greedy.both() {
         fill_queue(client, QUEUE, 12_000, "x").await?;
     }
-    let take_all = repeat(TURN / ROUNDS / WORK.len() as u32, async |number| {
+    let take_all = repeat(ROUNDS * WORK.len(), 15 * PAUSE, async |number| {
         let (work, count) = WORK[number % WORK.len()];
         let ask = |client, account, nth| Box::pin(ask(work, client, account, format!("short-{number}-{nth}")));
         let own = try_join_all((0..count).map(|nth| ask(&greedy.clients[0], GREEDY, nth)));

@@ -40,7 +40,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     try_join_all((0..USERS).map(fill)).await?;
     let mut own = Box::pin(Signer::create(greedy, &greedy.clients[0], USERS)).await?;
     let mut other = Box::pin(Signer::create(greedy, &greedy.other, USERS + 1)).await?;
-    let hold = repeat(PAUSE, async |_| {
+    let hold = repeat(1, PAUSE, async |_| {
         // A refusal closes the connection.
         own.connection = connect(greedy).await?;
         ensure!(own.is_refused().await?, "a new user of the greedy account was not refused");

@@ -5,12 +5,12 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::subscribe_request::Action;
 use bascule_api::v1::{PutEventsRequest, StreamEventsRequest, SubscribeRequest, SubscribeStart, TailEventsRequest};
+use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry};
-use bascule_tests::{Outcome, wait};
 use futures_util::{StreamExt as _, stream};
 use tonic::Request;
 
-use super::{Greedy, PAUSE, QUEUE, TURN, Turn, turn};
+use super::{Greedy, LONG_CALL, PAUSE, QUEUE, Turn, hold, turn};
 
 /// Below the limit of one connection.
 const STREAMS_PER_CONNECTION: usize = 50;
@@ -50,20 +50,24 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
                     Ok(one) => held.push(one),
                     Err(refusal) => break refusal.to_string(),
                 }
-                tokio::time::sleep(PAUSE).await;
+                tokio::time::sleep(PAUSE / 10).await;
             };
             ensure!(refusal.contains(name) && refusal.contains("account"), "after {} {name}: {refusal}", held.len());
-            Box::pin(take(slot, &Client::connect(other).await?)).await.context("another account was refused").map(drop)
+            Box::pin(take(slot, &Client::connect(other).await?))
+                .await
+                .context("another account was refused")
+                .map(drop)?;
+            hold().await;
+            Ok(())
         };
-        let work = async { tokio::join!(take_all, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
-        turns.push(turn(name, Box::pin(work)).await?);
+        turns.push(turn(name, Box::pin(take_all)).await?);
     }
     Ok(turns)
 }
 
 fn lasting<T>(message: T) -> Request<T> {
     let mut request = Request::new(message);
-    request.set_timeout(10 * TURN);
+    request.set_timeout(10 * LONG_CALL);
     request
 }
 

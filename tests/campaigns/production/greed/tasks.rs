@@ -13,15 +13,17 @@ use bascule_tests::principals::{allow, trust};
 use bascule_tests::{Outcome, wait};
 
 use super::resources::fill_queue;
-use super::{GREEDY, Greedy, OTHER, PAUSE, TURN, Turn, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, hold, turn};
 
 /// The archive, the detector, and the queue that gets the results of all tasks.
 const NAME: &str = "tasks";
 /// The most replays that an account can run.
 const TASKS: usize = 10;
-/// At one a second, each task of the greedy account lasts for most of the turn.
+/// At one a second, each task of the greedy account lasts much longer than the other account may wait.
 const EVENTS: usize = 50;
 const RESULT_TIME: Duration = Duration::from_secs(15);
+/// How far back a replay begins, which is before its archive was created.
+const REPLAY_AGE: Duration = Duration::from_secs(600);
 
 fn names(count: usize) -> impl Iterator<Item = String> {
     (0..count).map(|number| format!("{NAME}-{number}"))
@@ -44,7 +46,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         })
         .await
     };
-    let work = async { tokio::join!(run, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
+    let work = async { tokio::join!(run, hold()).0 };
     let played = turn("replays, move tasks, keys and detectors", Box::pin(work)).await?;
     for client in greedy.both() {
         let request = DeleteDetectorRequest { name: NAME.to_owned(), ..Default::default() };
@@ -80,7 +82,7 @@ async fn start(client: &Client, account: &str, tasks: usize) -> Outcome {
             name: name.clone(),
             event_source_arn: format!("{prefix}:archive/{NAME}"),
             destination: Some(ReplayDestination { arn: format!("{prefix}:event-bus/default"), ..Default::default() }),
-            event_start_time: Some((SystemTime::now() - 10 * TURN).into()),
+            event_start_time: Some((SystemTime::now() - REPLAY_AGE).into()),
             event_end_time: Some(SystemTime::now().into()),
             rate_limit_per_second: 1,
             ..Default::default()

@@ -12,7 +12,7 @@ use bascule_tests::client::{Client, target};
 use bascule_tests::principals::{allow, trust};
 use bascule_tests::{Outcome, schedules, wait};
 
-use super::{DELIVERY_TIME, Greedy, TURN, Turn, turn};
+use super::{DELIVERY_TIME, Greedy, Turn, hold, turn};
 
 /// Of the greedy account. Other turns leave some rules on its bus.
 const COUNTS: Counts = Counts { alarms: 500, rules: 280, schedules: 500 };
@@ -43,10 +43,10 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
         let request = DescribeAlarmRequest { name: format!("{NAME}-0"), ..Default::default() };
         let alarm = other.session().alarms().describe_alarm(request).await?.into_inner().alarm;
         ensure!(alarm.as_ref().is_some_and(|it| it.evaluation_time.is_some()), "it was not evaluated: {alarm:?}");
+        hold().await;
         Ok(())
     };
-    let work = async { tokio::join!(check, wait::let_pass(TURN, "the others are measured meanwhile")).0 };
-    let played = turn("scheduled rules, schedules and alarms", Box::pin(work)).await;
+    let played = turn("scheduled rules, schedules and alarms", Box::pin(check)).await;
     for name in names(COUNTS.alarms) {
         own.session().alarms().delete_alarm(DeleteAlarmRequest { name, ..Default::default() }).await?;
     }

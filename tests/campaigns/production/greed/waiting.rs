@@ -9,7 +9,7 @@ use bascule_tests::client::{Client, entry, reason};
 use tokio::task::JoinSet;
 use tonic::Status;
 
-use super::{Greedy, PATIENCE, PAUSE, QUEUE, TURN, Turn, turn};
+use super::{Greedy, LONG_CALL, PATIENCE, PAUSE, QUEUE, Turn, hold, turn};
 
 /// Below the limit of one connection.
 const CALLS_PER_CONNECTION: usize = 100;
@@ -24,7 +24,7 @@ enum Call {
 }
 
 /// Each with the name that its refusal has, and how many more begin after each pause.
-const CALLS: [(Call, &str, usize); 2] = [(Call::Receive, "receives", 10), (Call::Put, "calls in progress", 1)];
+const CALLS: [(Call, &str, usize); 2] = [(Call::Receive, "receives", 20), (Call::Put, "calls in progress", 1)];
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let mut turns = Vec::new();
@@ -50,7 +50,7 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
             };
             ensure!(refusal.contains(name) && refusal.contains("account"), "after {} {name}: {refusal}", callers.len());
             Box::pin(make(call, &greedy.other, QUEUE, false)).await.context("another account was refused")?;
-            tokio::time::sleep_until((began + TURN).into()).await;
+            hold().await;
             Ok(())
         };
         turns.push(turn(name, Box::pin(take_all)).await?);
@@ -74,7 +74,7 @@ async fn make(call: Call, client: &Client, queue: &str, waits: bool) -> Result<(
             let wait_seconds = if waits { 20 } else { 0 };
             let request = ReceiveMessageRequest { queue_name: queue.to_owned(), wait_seconds, ..Default::default() };
             let mut request = tonic::Request::new(request);
-            request.set_timeout(TURN);
+            request.set_timeout(LONG_CALL);
             client.session().queues().receive_message(request).await.map(drop)
         }
         Call::Put => {

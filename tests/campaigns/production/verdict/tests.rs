@@ -138,42 +138,52 @@ fn what_a_slow_machine_can_cause_fails_only_a_timed_run() {
     }
 }
 
-#[test]
-fn a_greedy_account_may_at_most_double_the_p99_of_the_others() {
-    for (factor, expected) in [(2, None), (3, Some("the p99 of the others rose"))] {
-        let mut run = passing_run();
-        let lane = &mut run.lanes[0];
-        let measured = lane.sent.iter().zip(&mut lane.arrivals).filter(|(sent, _)| sent.began_ms >= run.began_ms);
-        for ((sent, arrival), took_ms) in measured.zip([100, 100 * factor]) {
-            arrival.at_ms = sent.began_ms + took_ms;
-            let during_ms = sent.began_ms..sent.began_ms + 1;
-            run.turns.push(Turn { takes: "something", during_ms, machine: MachineLoad::default() });
-        }
-        check(&run, true, expected);
-    }
+fn turn(during_ms: Range<u64>) -> Turn {
+    Turn { takes: "the disk", during_ms, machine: MachineLoad::default() }
 }
 
 #[test]
-fn a_stall_of_the_machine_is_reported_and_excuses_nothing() {
-    for (stall_ms, rest) in [(24_900..25_000, 300), (24_900..25_400, 0), (25_200..25_400, 200), (25_100..25_150, 250)] {
-        let mut run = passing_run();
-        run.lanes[0].arrivals[25].at_ms += 300;
-        for during_ms in [10_000..20_000, 20_000..30_000] {
-            let machine = MachineLoad { stalls_ms: vec![stall_ms.clone()], ..MachineLoad::default() };
-            run.turns.push(Turn { takes: "something", during_ms, machine });
-        }
-        check(&run, true, Some(&format!("from 0 to 300 ms ({rest} without stalls)")));
+fn a_turn_is_judged_by_counts_and_time_limits() {
+    fn refuse(run: &mut Run, number: usize) {
+        run.lanes[0].sent[number].put.fate = PutStatus::Refused("THROTTLED".to_owned());
+    }
+    let late = Some("1 of 50 events of the others did not arrive in time");
+    let rows: [(Change, Option<&str>); 10] = [
+        (|_| {}, None),
+        (|run| run.lanes[0].arrivals[10..60].iter_mut().for_each(|it| it.at_ms += 2_000), None),
+        (|run| run.lanes[0].arrivals[10].at_ms += 2_001, late),
+        (|run| run.lanes[0].arrivals[60].at_ms += 2_001, None),
+        (|run| drop(run.lanes[0].arrivals.remove(59)), late),
+        (|run| refuse(run, 30), Some("1 of 50 puts of the others failed")),
+        (|run| refuse(run, 9), None),
+        (|run| run.turns[0].during_ms.end = 59_000, Some("the others put only 49 events, and a verdict needs 50")),
+        (|run| delay_during_node_fault(run, 10_000), None),
+        (|run| delay_during_node_fault(run, 10_001), late),
+    ];
+    for (row, (change, expected)) in rows.into_iter().enumerate() {
+        let mut run = Run { turns: vec![turn(10_000..60_000)], ..passing_run() };
+        change(&mut run);
+        let findings = judge(&run, true).findings;
+        let of_turn = findings.iter().filter_map(|it| it.strip_prefix("while one account took the disk, "));
+        assert_eq!(of_turn.collect::<Vec<_>>(), Vec::from_iter(expected), "row {row}: {findings:?}");
     }
 }
 
+fn delay_during_node_fault(run: &mut Run, ms: u64) {
+    run.turns[0].during_ms = 90_000..140_000;
+    run.lanes[0].arrivals[110].at_ms += ms;
+}
+
 #[test]
-fn a_noisy_first_turn_does_not_raise_the_baseline() {
-    for (turns, expected) in [
-        (vec![Some(30), Some(90), Some(90)], 30),
-        (vec![Some(216), Some(30), Some(32), None, Some(90), Some(28)], 32),
-        (vec![None, Some(30)], 0),
-        (Vec::new(), 0),
-    ] {
-        assert_eq!(baseline_ms(turns.clone()), expected, "{turns:?}");
+fn the_p99_is_reported_with_and_without_stalls_and_fails_nothing() {
+    for (stall_ms, rest) in [(74_900..75_000, 300), (74_900..75_400, 0), (75_200..75_400, 200), (75_100..75_150, 250)] {
+        let mut run = Run { turns: vec![turn(10_000..60_000), turn(40_000..90_000)], ..passing_run() };
+        run.lanes[0].arrivals[75].at_ms += 300;
+        run.turns[1].machine.stalls_ms.push(stall_ms);
+        check(&run, true, None);
+        let figures = judge(&run, true).figures;
+        assert_eq!(percentile_ms(&figures, &run.turns[0], 99), Some(0));
+        assert_eq!(percentile_ms(&figures, &run.turns[1], 99), Some(300));
+        assert_eq!(p99_without_stalls_ms(&figures, &run.turns[1]), Some(rest));
     }
 }
