@@ -4,13 +4,14 @@
 //! Out: a failure for each command, setting, metric, log line or link that does not exist.
 //! Never: a changed file, unless `BASCULE_BLESS` asks to regenerate a page.
 
+mod audience;
 mod commands;
 mod help;
-mod length;
 mod links;
 mod monitoring;
 mod names;
 mod pages;
+mod redirects;
 mod reference;
 mod threat_model;
 mod walkthrough;

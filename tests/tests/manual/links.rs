@@ -53,7 +53,6 @@ fn every_page_that_the_code_names_exists() -> Outcome {
 fn the_contents_list_every_page() -> Outcome {
     let mut pages = pages::files("docs", ".md")?;
     let contents = pages.remove("docs/SUMMARY.md").unwrap_or_default();
-    pages.retain(|_, page| !super::reference::is_pointer(page));
     let missing = pages.keys().filter(|name| !contents.contains(&name.replacen("docs/", "(", 1)));
     pages::report(&missing.map(|name| format!("docs/SUMMARY.md lacks {name}")).collect::<Vec<_>>(), pages.len(), 20)
 }

@@ -10,7 +10,6 @@ mod errors;
 mod limits;
 mod markdown;
 mod metrics;
-mod moved;
 mod permissions;
 
 use std::fs;
@@ -28,11 +27,6 @@ const CONTENTS: &str = "docs/SUMMARY.md";
 
 pub fn is_generated(path: &str, page: &str) -> bool {
     page.ends_with(MARK) || GENERATED_ELSEWHERE.contains(&path)
-}
-
-/// Whether the page only points to the new place of its text.
-pub fn is_pointer(page: &str) -> bool {
-    page.starts_with(moved::TITLE)
 }
 
 /// Replaces the part "Reference" of the table of contents.
@@ -62,7 +56,6 @@ fn contents(old: &str, pages: &Files) -> Outcome<String> {
 fn generate(current: &Files) -> Outcome<Files> {
     let mut pages = calls::pages()?;
     pages.append(&mut commands::pages()?);
-    pages.append(&mut moved::pages(current));
     for (name, page) in [
         ("errors", errors::page()?),
         ("limits", limits::page()?),

@@ -1,18 +1,65 @@
-//! The reference of fixed limits: the integer constants of every `limits.rs`, with their comments.
+//! The reference of limits: first those that users meet, then the integer constants of every `limits.rs`.
 
 use std::collections::BTreeMap;
 
 use anyhow::Context as _;
+use bascule_model::limits::Quotas;
 use bascule_tests::Outcome;
 use syn::{BinOp, Expr, Item, ItemConst, Lit, Stmt, Type};
 
 use super::markdown::{self, cell};
 use crate::manual::pages;
 
-const INTRODUCTION: &str = "# Limits\n\nThese limits and intervals are fixed in the programs. The adjustable ones are \
-    [quotas](../operate/quotas.md) and [settings](configuration.md#limits).\nThe [calls](calls/README.md) and \
-    [commands](commands/README.md) give the range of each field and flag. The limits of replays, move tasks, findings, webhook \
-    sources, encryption keys and ordering keys are only in their calls.\n";
+const INTRODUCTION: &str = "# Limits\n\n## Common limits\n\nThe management account can change a \
+    [quota](../operate/quotas.md). It can also limit the stored bytes and the events per second of each account.\n\n\
+    | What | Limit |\n|---|---|\n";
+const OTHERS: &str = "\nThe rest of this page lists the limits and intervals that are fixed in the programs. Those \
+    that you can set for a node are [settings](configuration.md#limits).\nThe [calls](calls/README.md) and \
+    [commands](commands/README.md) give the range of each field and flag. The limits of replays, move tasks, \
+    findings, webhook sources, encryption keys and ordering keys are only in their calls.\n";
+/// The limits that users meet. `{CRATE::NAME}` is a constant in that crate's `limits.rs`. `{quota::NAME}` is the
+/// default of a quota.
+const COMMON: &[(&str, &str)] = &[
+    ("Size of an event, and of all events of one put", "below {model::PUT_EVENTS_LIMIT_BYTES}"),
+    ("Events in one put", "{model::PUT_EVENTS_LIMIT_ENTRIES}"),
+    ("Buses per account", "{quota::buses} (quota)"),
+    ("Rules per bus", "{quota::rules} (quota)"),
+    ("Targets per rule", "{quota::targets} (quota, up to {model::RULE_TARGETS_LIMIT_COUNT})"),
+    ("Length of a rule's pattern", "{quota::pattern} characters (quota, up to {model::PATTERN_LIMIT_CHARS})"),
+    ("Length of a target's constant input or template", "{model::INPUT_LIMIT_CHARS}"),
+    ("Retries of a delivery", "{model::RETRY_ATTEMPTS_LIMIT_ATTEMPTS}"),
+    ("Maximum event age of a target", "{model::EVENT_AGE_MIN_SECONDS} to {model::EVENT_AGE_LIMIT_SECONDS}"),
+    ("Timeout of a call to a target", "{model::CALL_TIMEOUT_MIN_MS} to {model::CALL_TIMEOUT_LIMIT_MS}"),
+    ("Connections per account", "{quota::connections} (quota)"),
+    ("API destinations per account", "{quota::destinations} (quota)"),
+    ("Queues per account", "{quota::queues} (quota)"),
+    ("Size of a queue message", "{queues::MESSAGE_LIMIT_BYTES}"),
+    (
+        "Retention of a queue",
+        "{model::RETENTION_MIN_SECONDS} to {model::RETENTION_LIMIT_SECONDS}, \
+         by default {model::RETENTION_DEFAULT_SECONDS}",
+    ),
+    ("Visibility timeout", "{model::VISIBILITY_LIMIT_SECONDS}, by default {model::VISIBILITY_DEFAULT_SECONDS}"),
+    ("Delay of a queue message", "{model::MESSAGE_DELAY_LIMIT_SECONDS}"),
+    (
+        "Schedules per account",
+        "{model::ACCOUNT_SCHEDULES_LIMIT_COUNT}, together {model::ACCOUNT_SCHEDULES_LIMIT_BYTES}",
+    ),
+    ("Schedule groups per account", "{model::ACCOUNT_SCHEDULE_GROUPS_LIMIT_COUNT}"),
+    ("Size of a schedule's input", "{model::SCHEDULE_INPUT_LIMIT_BYTES}, or half of that for a universal target"),
+    ("Archives per account", "{model::ACCOUNT_ARCHIVES_LIMIT_COUNT}"),
+    ("Name of a bus", "{model::BUS_NAME_LIMIT_CHARS}"),
+    ("Name of a rule, target, connection or API destination", "{model::NAME_LIMIT_CHARS}"),
+    ("Name of a queue", "{model::QUEUE_NAME_LIMIT_CHARS}"),
+    ("Tags per resource", "{model::TAGS_LIMIT_COUNT}"),
+    ("Users per account", "{model::ACCOUNT_USERS_LIMIT_COUNT}"),
+    ("Roles per account", "{model::ACCOUNT_ROLES_LIMIT_COUNT}"),
+    ("Policy of a bus or queue", "{model::RESOURCE_POLICY_LIMIT_CHARS}"),
+    ("Managed policy", "{model::MANAGED_LIMIT_CHARS}, not counting whitespace"),
+    ("Managed policies per user or role", "{model::PRINCIPAL_ATTACHED_LIMIT_COUNT}"),
+    ("Accounts per cluster", "{model::ORGANIZATION_ACCOUNTS_LIMIT_COUNT}"),
+    ("Nodes per cluster", "{model::CLUSTER_NODES_LIMIT_COUNT}"),
+];
 /// The crates that users look for first, and their titles.
 const FIRST: [(&str, &str); 2] = [("model", "Resources"), ("api", "Requests")];
 const SIZES: [(u128, &str); 5] = [(1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB"), (1 << 10, "KiB"), (1, "bytes")];
@@ -122,6 +169,47 @@ fn files() -> Outcome<Vec<File>> {
     Ok(all)
 }
 
+fn default_quota(name: &str) -> Option<u32> {
+    let quotas = Quotas::default();
+    match name {
+        "buses" => Some(quotas.account_buses),
+        "rules" => Some(quotas.bus_rules),
+        "targets" => Some(quotas.rule_targets),
+        "pattern" => Some(quotas.pattern_chars),
+        "connections" => Some(quotas.account_connections),
+        "destinations" => Some(quotas.account_destinations),
+        "queues" => Some(quotas.account_queues),
+        _ => None,
+    }
+}
+
+/// The value of a placeholder in [`COMMON`].
+fn value_of(placeholder: &str, all: &[File]) -> Option<String> {
+    let (folder, name) = placeholder.split_once("::")?;
+    if folder == "quota" {
+        return Some(with_commas(u128::from(default_quota(name)?)));
+    }
+    let file = all.iter().find(|it| it.path.ends_with(&format!("/{folder}/src/limits.rs")))?;
+    let constant = file.constants.iter().find(|constant| constant.ident == name)?;
+    Some(with_unit(name, evaluate(&constant.expr, file, all)?))
+}
+
+/// The start of the page, with the table of common limits.
+fn opening(all: &[File]) -> Outcome<String> {
+    let mut text = INTRODUCTION.to_owned();
+    for (what, template) in COMMON {
+        let mut limit = (*template).to_owned();
+        for placeholder in template.split(['{', '}']).skip(1).step_by(2) {
+            let value = value_of(placeholder, all);
+            let value =
+                value.with_context(|| format!("the common limits name `{placeholder}`, which does not exist"))?;
+            limit = limit.replace(&format!("{{{placeholder}}}"), &value);
+        }
+        text += &format!("| {what} | {limit} |\n");
+    }
+    Ok(text + OTHERS)
+}
+
 pub fn page() -> Outcome<String> {
     let (all, mut sections) = (files()?, BTreeMap::new());
     for file @ File { path, constants, .. } in all.iter().filter(|file| !file.constants.is_empty()) {
@@ -139,7 +227,7 @@ pub fn page() -> Outcome<String> {
         }
         sections.insert((first.unwrap_or(FIRST.len()), !path.contains("/features/"), title), section);
     }
-    Ok(sections.into_values().fold(INTRODUCTION.to_owned(), |page, section| page + &section))
+    Ok(sections.into_values().fold(opening(&all)?, |page, section| page + &section))
 }
 
 #[test]
