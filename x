@@ -11,8 +11,8 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/bascule"
 ADVISORY_DB="${BASCULE_ADVISORY_DB:-$cache/advisory-db}"
 # Cargo chooses the features of dependencies by the packages in a command. With the same packages, builds share them.
 PROGRAM_PACKAGES="-p bascule-daemon -p bascule-cli -p bascule-tests"
-# The commits of 0.1.0, 0.2.0 and 0.3.0.
-RELEASES="0de5cab 29cd0f7 680f79c"
+# The commits of 0.1.0 to 0.4.0.
+RELEASES="0de5cab 29cd0f7 680f79c 32a2ac2"
 
 say() { printf 'x: %s\n' "$*" >&2; }
 
@@ -35,7 +35,7 @@ help() {
 ./x test -p CRATE    only the tests of that crate
 ./x test --changed[=COMMIT]
                      only the tests that the changes since COMMIT (default: HEAD) can affect
-./x test --long      also long fuzzing, power cuts (as root), injected faults, real brokers, Chromium, the clients and a release
+./x test --long      on optimized programs, with full loads, more power cuts (as root), real brokers, Chromium, all clients and a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes the page on compatibility
 ./x aws-sdk [go] [java] [js] [rust]
                      check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
@@ -55,8 +55,9 @@ help() {
                      the same for three nodes; power cuts need root
 ./x campaign order [--minutes M | --rounds N]
                      a million puts through 100 leader kills: each event is stored once, and each key arrives in order
-./x campaign production [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--turns LIST] [--planted]
-                     20 minutes of many workloads and partial faults on three nodes; --daemon runs another basculed
+./x campaign production [--part NAME] [--turns LIST] [--minutes M | --rounds N] [--seed N] [--short] [--daemon PATH] [--planted]
+                     many workloads on three nodes, under partial faults and beside a greedy account; the parts are faults,
+                     storage, targets, calls and background; --minutes and --rounds repeat the faults; --daemon runs another basculed
 ./x campaign simulation [--seed N] [--minutes M | --seeds N] [--jobs N]
                      run simulated clusters for M minutes; with --seeds, run that many and write no report
 ./x campaign releases
@@ -77,6 +78,7 @@ help() {
                      the rate of a link between two regions, with delay and, as root, with packet loss
 ./x bench schedules [--count N] [--rate R] [--seconds S] [--kills K]
                      a million one-time schedules on three nodes: memory, delay, and one run each through leader kills
+./x sizes            print the sizes of the crates, the longest files and the manual
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
 ./x cargo ARGS       run cargo with the compilers, RocksDB and build folder of the commands above
 
@@ -323,7 +325,7 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources scripts/build-dist deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
+    shellcheck --external-sources scripts/build-dist scripts/sizes deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
         tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build examples/shop/run
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
@@ -425,14 +427,6 @@ programs() {
     fi
 }
 
-# The demo's light load needs neither jemalloc nor optimized replication, which would take a fifth of its first build.
-demo_programs() {
-    say "building the programs"
-    compile build --locked --bin basculed --bin bascule --bin receiver --bin demo $PROGRAM_PACKAGES --no-default-features \
-        --config profile.dev.package.bascule-replication.opt-level=0
-    link_programs debug demo
-}
-
 planted_daemon() {
     compile build --locked --bin basculed $PROGRAM_PACKAGES --features bascule-daemon/planted
     mkdir "$run/planted"
@@ -440,10 +434,10 @@ planted_daemon() {
     export BASCULED_PLANTED="$run/planted/basculed"
 }
 
-# `link_programs PROFILE [DRIVER]` links the programs into the folder of this run, so that a later build does not replace
+# `link_programs PROFILE` links the programs into the folder of this run, so that a later build does not replace
 # them while they are in use.
 link_programs() {
-    for program in basculed bascule receiver ${2:-demo campaign}; do
+    for program in basculed bascule receiver demo campaign; do
         ln "$CARGO_TARGET_DIR/$1/$program" "$run/$program"
     done
     export BASCULED="$run/basculed" BASCULE="$run/bascule" BASCULE_RECEIVER="$run/receiver" BASCULE_CAMPAIGN="$run/campaign"
@@ -713,7 +707,13 @@ build_tests() {
     targets=--tests
     [ "$crates" != --workspace ] || targets="--tests --bins"
     compile build --locked $crates $targets --message-format json-render-diagnostics >"$run/build.json"
-    [ "$crates" != --workspace ] || link_programs debug
+    [ "$crates" = --workspace ] || return 0
+    if [ -n "${BASCULE_LONG:-}" ]; then
+        # Full loads would take hours on unoptimized programs, and no other test runs what users run.
+        programs release
+    else
+        link_programs debug
+    fi
 }
 
 # `build_release COMMIT ARGS...` runs `cargo build ARGS` on a release's sources, which it takes from the git history.
@@ -812,6 +812,9 @@ install)
     build_env
     install_programs "$@"
     ;;
+sizes)
+    exec scripts/sizes
+    ;;
 sample)
     exec python3 tests/sample_texts.py "$@"
     ;;
@@ -865,7 +868,7 @@ demo)
     setup
     build_env
     make_run_folder
-    exclusive demo_programs
+    exclusive programs
     run_and_exit "$run/demo" "$@"
     ;;
 example)

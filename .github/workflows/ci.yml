@@ -11,3 +11,4 @@ jobs:
     with:
       command: .ci/run
       minutes: 90
+      save-cache: ${{ github.event_name == 'push' }}

@@ -14,11 +14,15 @@ jobs:
           - ./x test --long
           - ./x released-client
           - ./x advisories
+          - ./x deployment
           - ./x bench limits
+          - ./x bench archive
+          - ./x bench backlog
           - ./x campaign crash
           - ./x campaign power-cut
           - ./x campaign failover
           - ./x campaign production
+          - ./x campaign production --part faults --minutes 15
           - ./x campaign queue
           - ./x campaign rotation
           - ./x campaign simulation

@@ -12,6 +12,7 @@ import urllib.parse
 import pytest
 
 from harness import policy, refused, unique
+from harness.daemon import Daemon
 
 TRACE = "Root=1-5759e988-bd862e3fe1be46a994272793;Sampled=1"
 ATTRIBUTES = {
@@ -293,7 +294,16 @@ def test_the_dead_letter_of_a_rule_has_message_attributes(sqs, events, url):
     assert message["MD5OfMessageAttributes"] == checksum(message["MessageAttributes"])
 
 
-def test_many_idle_long_polls(daemon, sqs, url, monkeypatch):
+@pytest.fixture
+def unshared_daemon(tmp_path):
+    """On the common daemon, half of the connections are reserved for the accounts that other tests have created."""
+    with Daemon(tmp_path) as running:
+        yield running
+
+
+def test_many_idle_long_polls(unshared_daemon, monkeypatch):
+    daemon, sqs = unshared_daemon, unshared_daemon.client("sqs")
+    url = sqs.create_queue(QueueName="idle")["QueueUrl"]
     # By default, asyncio allocates 256 KiB for each TLS connection.
     monkeypatch.setattr("asyncio.sslproto.SSLProtocol.max_size", 4096)
     _, files = resource.getrlimit(resource.RLIMIT_NOFILE)

@@ -72,7 +72,9 @@ def main() -> int:
     for number in [signal.SIGHUP, signal.SIGTERM]:
         signal.signal(number, signal.default_int_handler)
     began = time.monotonic()
-    times = report.read_times(arguments.times)
+    # The longest tests of a long run take no time in a short one, so each kind of run keeps its own times.
+    times_file = arguments.times.with_suffix(".long.json") if arguments.long else arguments.times
+    times = report.read_times(times_file)
     tests = execution.longest_first(select(arguments), times)
     limit = LONG_LIMIT_SECONDS if arguments.long else LIMIT_SECONDS
     results = []
@@ -83,8 +85,9 @@ def main() -> int:
                 result = expected_skips.fail_unexpected(result, arguments.long)
             results.append(result)
             print(report.progress(result, len(results), len(tests)), flush=True)
-    if not arguments.long:
-        report.write_times(arguments.times, times | {result.test.label: result.seconds for result in results})
+    # A test that was skipped at once may take minutes when it runs.
+    measured = {result.test.label: result.seconds for result in results if not result.skips or result.seconds > 1}
+    report.write_times(times_file, times | measured)
     steps = {name: float(seconds) for name, seconds in (step.split("=") for step in arguments.step)}
     print(report.summary(results, steps | {"tests": time.monotonic() - began}))
     return 1 if any(result.failure for result in results) else 0

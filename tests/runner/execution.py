@@ -25,6 +25,7 @@ RUNS_ALONE = (
     # The scripts that come with these recorded folders have fixed time limits, so they run first, and nothing beside.
     "releases::recorded_folders::format_2_is_fully_readable",
     "releases::recorded_folders::format_3_is_fully_readable",
+    "releases::recorded_folders::format_4_is_fully_readable",
     # These limit the gap between two acknowledgements of five or six nodes, which other tests would lengthen.
     "cluster::membership::three_nodes_become_five_and_three_again_under_load",
     "cluster::zones::puts_continue_after_losing_a_zone_of_two_nodes",

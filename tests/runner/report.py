@@ -3,6 +3,8 @@
 import json
 import os
 import re
+from collections import defaultdict
+from collections.abc import Iterable
 from pathlib import Path
 
 from execution import Result
@@ -30,9 +32,26 @@ def reason(failure: str) -> str:
     return line if len(line) <= REASON_LIMIT_CHARACTERS else f"{line[:kept]} ... {line[-kept:]}"
 
 
+def module(result: Result) -> str:
+    return result.test.label.split("::")[0]
+
+
+def ranking(times: Iterable[tuple[float, str]]) -> list[str]:
+    """Adds up the seconds of each name, and returns a line for each of the largest sums."""
+    sums: defaultdict[str, float] = defaultdict(float)
+    for seconds, name in times:
+        sums[name] += seconds
+    return [f"{sums[name]:7.1f} s  {name}" for name in sorted(sums, key=lambda name: -sums[name])[:SLOWEST_COUNT]]
+
+
 def summary(results: list[Result], steps: dict[str, float]) -> str:
-    slowest = sorted(results, key=lambda result: -result.seconds)[:SLOWEST_COUNT]
-    lines = ["", "Slowest tests:", *(f"{result.seconds:7.1f} s  {result.test.label}" for result in slowest)]
+    lines = ["", "Slowest tests:", *ranking((result.seconds, result.test.label) for result in results)]
+    # The processors are busy during most of a run, so these decide how long it takes.
+    lines += ["Most processor time:", *ranking((result.processor_seconds, result.test.label) for result in results)]
+    lines += [
+        "Most processor time, by module:",
+        *ranking((result.processor_seconds, module(result)) for result in results),
+    ]
     lines += ["Steps:", *(f"{seconds:7.0f} s  {name}" for name, seconds in steps.items())]
     lines += sorted({f"SKIPPED {skip}" for result in results for skip in result.skips})
     lines += [f"FAILED {result.test.label}: {reason(result.failure)}" for result in results if result.failure]

@@ -72,6 +72,7 @@ def test_only_a_test_that_ran_and_succeeded_counts_as_passed(tmp_path):
     summary = report.summary(results, {"build": 3})
     assert summary.endswith("\n1 passed, 3 failed, 1 skipped")
     assert "SKIPPED skips: no disk" in summary and "3 s  build" in summary
+    assert "Most processor time:\n" in summary
     assert "FAILED program fails: Error: why and how\n" in summary
 
 
@@ -104,3 +105,7 @@ def is_alive(pid):
 def test_a_damaged_file_of_times_counts_as_empty(tmp_path, text):
     (tmp_path / "times").write_text(text)
     assert report.read_times(tmp_path / "times") == {}
+
+
+def test_a_ranking_adds_up_each_name_and_begins_with_the_largest():
+    assert report.ranking([(2, "a"), (3, "b"), (2, "a")]) == ["    4.0 s  a", "    3.0 s  b"]

@@ -15,6 +15,7 @@ mod rights;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn exactly_the_older_half_of_an_archive_expires() -> bascule_tests::Outcome {
-    let events = if std::env::var_os("BASCULE_LONG").is_some() { archive_figures::FULL_SIZE } else { 2_000 };
+    // `./x bench archive` makes the same checks at the full size.
+    let events = if bascule_tests::is_long() { archive_figures::FULL_SIZE / 10 } else { 2_000 };
     Box::pin(archive_figures::measure(tempfile::tempdir()?.path(), events)).await
 }

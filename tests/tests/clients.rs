@@ -1,4 +1,5 @@
 //! Runs the conformance suite of the client packages, and the programs for the AWS SDKs for Go and Java.
+//! Only the Python client runs without `--long`, because `./x` installs its toolchain.
 
 use std::path::Path;
 use std::process::Command;
@@ -59,7 +60,7 @@ fn script(path: &str) -> Command {
 
 fn run(test: &str, command: &mut Command) -> Outcome {
     let name = format!("clients::{test}");
-    if !is_long() {
+    if !is_long() && test != "python" {
         return Ok(skip(&name, "it runs with `./x test --long`")?);
     }
     command.env("BASCULED", Program::Daemon.find()?).env("BASCULE", Program::Command.find()?);

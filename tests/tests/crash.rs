@@ -1,8 +1,8 @@
 //! Runs a few rounds of each campaign, so that the campaigns keep working between long runs.
 //!
-//! `./x test` kills the daemon in two rounds under load, once with subscribers and once in a cluster, rotates
-//! short-lived certificates, and runs the short form of `production`. `./x test --long` also simulates power loss and
-//! checks that injected faults are detected.
+//! `./x test` kills the daemon in two rounds under load, once with subscribers and once in a cluster, cuts the power
+//! once, rotates short-lived certificates, and runs the short form of `production`. `./x test --long` runs more rounds,
+//! and checks that injected faults are detected.
 
 use std::env;
 use std::process::{Command, ExitStatus, Stdio};
@@ -31,9 +31,14 @@ fn long(name: &str, words: &[&str]) -> Outcome {
     if words.contains(&"--planted") && env::var_os(PLANTED_ENV).is_none() {
         return Ok(skip(name, &format!("{PLANTED_ENV} is not set"))?);
     }
+    passes(name, words)
+}
+
+/// Runs a campaign, or records a skip if this machine cannot run it.
+fn passes(name: &str, words: &[&str]) -> Outcome {
     let ended = campaign(words)?;
     if ended.code() == Some(CANNOT_RUN) {
-        return Ok(skip(name, "power cannot be cut here: it takes root, loop devices, and the planted binary")?);
+        return Ok(skip(name, "power cannot be cut here: it takes root and loop devices")?);
     }
     assert!(ended.success(), "the campaign ended with {ended}");
     Ok(())
@@ -96,7 +101,8 @@ fn daemon_that_skips_deletions_is_detected() -> Outcome {
 
 #[test]
 fn nothing_is_lost_by_power_cuts() -> Outcome {
-    long("nothing_is_lost_by_power_cuts", &["power-cut", "--rounds", "3"])
+    let size: &[&str] = if is_long() { &["--rounds", "3"] } else { &["--rounds", "1", "--seed", "1"] };
+    passes("nothing_is_lost_by_power_cuts", &[&["power-cut"], size].concat())
 }
 
 #[test]

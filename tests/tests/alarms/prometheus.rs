@@ -66,6 +66,8 @@ pub fn check_scrapes(before: &Scrape, after: &Scrape, alerts: &[(&str, String)])
         let growth = if name.contains("_backlog_age_") && *value > 0.0 { 60 } else { 0 };
         json!({"series": name, "values": format!("{healthy} {value}+{growth}x10")})
     });
+    // Prometheus adds this series itself. Without it, the cluster counts as missing.
+    let series = series.chain([json!({"series": r#"up{job="bascule", instance="a"}"#, "values": "1x71"})]);
     let fired = alerts.iter().map(|(alert, bus)| format!(r#"{{alertname="{alert}", bus="{bus}"}}"#));
     let fired: Vec<Value> = fired.map(|labels| json!({"labels": labels, "value": 1})).collect();
     let checks = json!([

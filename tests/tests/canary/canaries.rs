@@ -231,6 +231,3 @@ impl Canaries {
         Ok(put)
     }
 }
-
-/// Fields that are never stored, so their canaries are not found even without encryption.
-pub const NEVER_STORED: [&str; 1] = ["detail that nothing wants"];

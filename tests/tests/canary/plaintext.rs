@@ -10,9 +10,9 @@ use bascule_tests::chance::TestRng;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
-use bascule_tests::{Outcome, skip};
+use bascule_tests::{Outcome, skip, wait};
 
-use super::canaries::{Canaries, NEVER_STORED};
+use super::canaries::Canaries;
 use super::search::{CanaryHits, Search};
 
 /// The variable with the path of a daemon built with fault injection. `./x test --long` builds one.
@@ -97,17 +97,18 @@ async fn all_canaries_are_found_when_encryption_is_disabled() -> Outcome {
     let mut daemon = Daemon::start(&options().binary(&planted).environment("BASCULE_PLANT", "no-seal"))?;
     let receiver = Receiver::start(&daemon)?;
     canaries.send_all(&daemon, &receiver).await?;
-    let wanted: BTreeSet<&str> =
-        canaries.all.iter().map(|canary| canary.place).filter(|p| !NEVER_STORED.contains(p)).collect();
+    let wanted: BTreeSet<&str> = canaries.all.iter().map(|canary| canary.place).collect();
     let everything = |when: &str, found: &CanaryHits| -> Outcome {
         let found: BTreeSet<&str> = found.places.keys().copied().collect();
         let missed: Vec<_> = wanted.difference(&found).collect();
         ensure!(missed.is_empty(), "{when}: the search misses {missed:?}");
-        let kept: Vec<_> = found.difference(&wanted).collect();
-        ensure!(kept.is_empty(), "{when}: {kept:?} is kept by now, so strike it off the list of what never is");
         Ok(())
     };
-    everything("while it runs", &search.below(&daemon.data())?)?;
+    // Only the history keeps an event that matched no rule, and it writes a moment later.
+    wait::until("the search finds every canary", wait::WAIT_TIMEOUT, async || {
+        Ok(everything("while it runs", &search.below(&daemon.data())?).ok())
+    })
+    .await?;
     ensure!(daemon.terminate()?.success(), "it did not end well");
     everything("after an orderly stop", &search.below(&daemon.data())?)?;
     daemon.start_again()?;

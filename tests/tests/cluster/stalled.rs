@@ -22,6 +22,8 @@ const PAUSE: Duration = Duration::from_millis(250);
 /// Forms a cluster, and makes node 1 stop replicating a shard group to node 3. Returns a client of node 1.
 async fn stalled_cluster() -> Outcome<(Nodes, Client)> {
     let mut plan = Plan::zones(3);
+    // In a long run, this is the only daemon that is a debug build.
+    plan.binary = std::env::var_os("BASCULED_PLANTED").map(Into::into);
     plan.environment.push(("BASCULE_PLANT".to_owned(), "stall".to_owned()));
     let nodes = Nodes::form(&plan).await?;
     let client = nodes.client(1).await?;

@@ -166,8 +166,10 @@ async fn repair_from_snapshots_survives_a_kill_and_frees_its_space() -> Outcome 
     client.archive("all", "default", pattern).await?;
     client.queued("kept", pattern).await?;
     let (detail, mut events) = (format!(r#"{{"padding":"{}"}}"#, orders::padding(50_000)), 0);
+    // A node sends its puts to one group, of which the other may have no replica.
+    let senders = [client, nodes.client(3).await?];
     until_every(LONG_PAUSE, "nodes 2 and 3 have purged a log", FORM_LIMIT, async || {
-        for _ in 0..EVENTS {
+        for client in senders.iter().cycle().take(EVENTS) {
             client.put_one(entry("test.damage", "put", &detail)).await?;
             events += 1;
         }
