@@ -149,8 +149,10 @@ async fn changes_of_behavior_are_named_only_for_what_they_touch() -> Outcome {
     let daemon = nodes.node(1)?;
     let has = |notes: &[String], arn: &str, text: &str| notes.iter().any(|it| it.starts_with(arn) && it.contains(text));
     let unused = notes(daemon)?;
-    ensure!(has(&unused, "cluster/", "request id"), "{unused:?}");
-    for text in ["compressed", "dead letters", "partitionkey", "share of the disk", "leader", "levels 1 and 2"] {
+    for (arn, text) in [("cluster/", "request id"), ("cluster/", "ordering key"), ("event-bus/default", "compressed")] {
+        ensure!(has(&unused, arn, text), "{arn}, {text}: {unused:?}");
+    }
+    for text in ["dead letters", "Targets get", "share of the disk", "leader", "levels 1 and 2"] {
         ensure!(!has(&unused, "", text), "{text}: {unused:?}");
     }
 
@@ -159,8 +161,8 @@ async fn changes_of_behavior_are_named_only_for_what_they_touch() -> Outcome {
     principals.operator().queued("orders", SHOP).await?;
     let source = "--bus default --source shop --secret-file secret";
     for line in [
-        "echo 01234567890123456789 >secret && bascule bus create unchanged && bascule bus create kept".to_owned(),
-        "bascule archive create kept --bus kept".to_owned(),
+        "echo 01234567890123456789 >secret && bascule bus create without-rules".to_owned(),
+        format!("bascule webhook create optional-id --signature-header x-signature --id-from '$.id' {source}"),
         format!("bascule webhook create unsigned-id --preset github {source}"),
         format!("bascule webhook create unchanged --preset stripe {source}"),
     ] {
@@ -168,11 +170,11 @@ async fn changes_of_behavior_are_named_only_for_what_they_touch() -> Outcome {
     }
     let used = notes(daemon)?;
     for (arn, text) in [
-        ("event-bus/default", "compressed"),
-        ("event-bus/kept", "compressed"),
+        ("event-bus/without-rules", "compressed"),
+        ("webhook-source/optional-id", "two events"),
         ("webhook-source/unsigned-id", "two events"),
         ("cluster/", "dead letters"),
-        ("cluster/", "partitionkey"),
+        ("cluster/", "Targets get"),
         ("cluster/", "share of the disk"),
     ] {
         ensure!(has(&used, arn, text), "{arn}, {text}: {used:?}");

@@ -3,7 +3,7 @@
 use bascule_api::v1::CreateWebhookSourceRequest;
 use bascule_model::arn::Arn;
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::level::resources::{ARCHIVE, WEBHOOK_SOURCE};
+use bascule_statemachine::level::resources::WEBHOOK_SOURCE;
 use bascule_view::{Bus, View};
 use bascule_webhooks::Settings;
 
@@ -51,11 +51,9 @@ pub(super) fn cluster_with_principals(it: &Comparison<'_>) -> Vec<String> {
     })
 }
 
-pub(super) fn buses_that_store_events(it: &Comparison<'_>) -> Vec<String> {
-    let (view, Some(scope)) = (it.before, it.scope()) else { return Vec::new() };
-    let has_archive = |bus: &Bus| view.users_of(bus.account, bus.uid).any(|user| user.kind == ARCHIVE.kind);
-    let buses = view.buses(it.account).filter(|bus| has_targets(bus) || has_archive(bus) || has_validators(view, bus));
-    buses.map(|bus| Arn::bus(&scope, &bus.name).to_string()).collect()
+pub(super) fn buses(it: &Comparison<'_>) -> Vec<String> {
+    let Some(scope) = it.scope() else { return Vec::new() };
+    it.before.buses(it.account).map(|bus| Arn::bus(&scope, &bus.name).to_string()).collect()
 }
 
 pub(super) fn rules_with_fifo_targets(it: &Comparison<'_>) -> Vec<String> {

@@ -51,7 +51,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         &[behavior(
             affected::cluster_with_accounts,
             "Each account gets a share of the disk. When the disk runs low, puts of accounts above their share fail.",
-            "Watch `bascule quota usage` after the upgrade.",
+            "Watch `bascule quota usage --all-accounts` after the upgrade.",
         )],
     ),
     (Feature::AuditAcknowledgements, ON_REQUEST),
@@ -94,14 +94,27 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     ),
     (Feature::EnforcedFormats, ON_REQUEST),
     (Feature::KafkaLogins, ON_REQUEST),
-    (Feature::LargerReceives, ON_REQUEST),
+    (
+        Feature::LargerReceives,
+        &[behavior(
+            affected::cluster,
+            "A subscription to a queue gets up to 500 messages at once instead of 100, if it allows that many in flight.",
+            NOTHING_TO_DO,
+        )],
+    ),
     (
         Feature::Ordering,
         &[
             behavior(
+                affected::cluster,
+                "A CloudEvent's `partitionkey` becomes its ordering key. All events with one key are stored in one \
+                 shard group. If one entry of a batch fails, the later entries with its key fail too.",
+                "If you do not want that, omit the attribute.",
+            ),
+            behavior(
                 affected::cluster_with_targets,
-                "A CloudEvent's `partitionkey` becomes its ordering key. Webhooks and brokers get that key in a \
-                 header, and Kafka and Kinesis targets without a key of their own partition by it.",
+                "Targets get a CloudEvent's `partitionkey`: webhooks and brokers in a header, and built-in queues as \
+                 the message group. Kafka and Kinesis targets without a key of their own partition by it.",
                 "If you do not want that, omit the attribute.",
             ),
             behavior(
@@ -131,7 +144,8 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     (
         Feature::SharedBodies,
         &[behavior(
-            affected::buses_that_store_events,
+            // The history keeps even events that match no rule.
+            affected::buses,
             "Its events are compressed before they are encrypted. Their stored size can then reveal a secret to \
              someone who controls another part of the event.",
             "If its events mix secrets with untrusted input, run `bascule bus update NAME --store-uncompressed true` \

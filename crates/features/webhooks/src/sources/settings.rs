@@ -135,9 +135,9 @@ impl Settings {
         let signs = |is_part: fn(&SignedPart) -> bool| self.signing.parts.iter().any(is_part);
         !self.strict_deduplication
             && match self.id_from {
-                Some(Place::Body(_)) => false,
                 Some(Place::Header(_)) => !signs(|part| matches!(part, SignedPart::Id(_))),
-                None => !signs(|part| matches!(part, SignedPart::Timestamp(..))),
+                // A body may lack its id.
+                Some(Place::Body(_)) | None => !signs(|part| matches!(part, SignedPart::Timestamp(..))),
             }
     }
 }
