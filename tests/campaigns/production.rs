@@ -138,7 +138,11 @@ async fn run_parts(arguments: &Arguments) -> Outcome<CampaignVerdict> {
 
 /// Runs a part on a new cluster. Without a planted bug, it also writes the part's report.
 async fn run_part(arguments: &Arguments, part: Part, bug: Option<&str>) -> Outcome<PartResult> {
-    let (began, commit) = (Instant::now(), report::commit());
+    let (began, commit, name) = (Instant::now(), report::commit(), page::report_name(part));
+    if bug.is_none() {
+        // Otherwise an early failure would leave the report of an earlier run.
+        report::keep_as(arguments, &name, "This part has not finished. See the output of the campaign.\n")?;
+    }
     let world = Arc::new(Box::pin(World::create(arguments, bug)).await?);
     let mut workers = workers::start(&world);
     let senders = Senders::start(&world);
@@ -157,7 +161,6 @@ async fn run_part(arguments: &Arguments, part: Part, bug: Option<&str>) -> Outco
     let verdict = verdict::judge(&run, !arguments.is_short);
     let took = began.elapsed();
     let page = page::Page { arguments, part, commit: &commit, world: &world, run: &run, verdict: &verdict, took };
-    let (summary, name) = (page.summary(), page::report_name(part));
     if bug.is_none() {
         report::keep_as(arguments, &name, &page.text())?;
         if !verdict.findings.is_empty()
@@ -166,7 +169,7 @@ async fn run_part(arguments: &Arguments, part: Part, bug: Option<&str>) -> Outco
             world.cluster.keep_logs(&folder.join(format!("{name}-logs"))).await?;
         }
     }
-    Ok(PartResult { summary, findings: verdict.findings })
+    Ok(PartResult { summary: page.summary(), findings: verdict.findings })
 }
 
 /// Injects the lasting faults, and meanwhile the others in turn. To save time, the short form lets only the faults of

@@ -21,6 +21,8 @@ CLUSTER_TESTS = re.compile(r"cluster::|crash::|damage::repaired|failover::|rolli
 JOBS_PER_CLUSTER_TEST = 3
 # With less idle time than this, the processors count as busy.
 SPARE_IDLE_SHARE = 0.1
+# Seconds in a long run, by the start of the name.
+LONGEST_TESTS = {"deploy::release::": 2_400, "clients::": 300, "providers::outage::": 300, "crash::": 120}
 RUNS_ALONE = (
     # The scripts that come with these recorded folders have fixed time limits, so they run first, and nothing beside.
     "releases::recorded_folders::format_2_is_fully_readable",
@@ -90,8 +92,15 @@ class Running:
 
 
 def longest_first(tests: list[Test], times: dict[str, float]) -> list[Test]:
-    """Orders the tests so that no long one runs alone at the end. An unknown daemon test counts as long."""
-    return sorted(tests, key=lambda test: -times.get(test.label, 10 if test.package == "bascule-tests" else 0))
+    """Orders the tests so that no long one runs alone at the end."""
+    return sorted(tests, key=lambda test: -times.get(test.label, estimated_seconds(test)))
+
+
+def estimated_seconds(test: Test) -> float:
+    """Estimates the duration of a test that has not run on this machine."""
+    if test.package != "bascule-tests":
+        return 0
+    return next((seconds for prefix, seconds in LONGEST_TESTS.items() if test.name.startswith(prefix)), 10)
 
 
 def has_cluster(test: Test) -> bool:

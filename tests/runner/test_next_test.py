@@ -17,6 +17,13 @@ def test_clusters_get_a_third_of_the_jobs():
         assert execution.next_test([cluster, single], running, jobs) == expected
 
 
+def test_known_times_and_then_estimates_decide_the_order():
+    names = ["cli::a", "clients::go", "deploy::release::a", "clients::java"]
+    tests = [programs.Test("bascule-tests", "daemons", name) for name in names]
+    ordered = execution.longest_first(tests, {"daemons clients::java": 0.1})
+    assert [test.name for test in ordered] == ["deploy::release::a", "clients::go", "cli::a", "clients::java"]
+
+
 def test_busy_processors_get_down_to_half_of_the_jobs():
     rows = [(6, 6, 0.0, 5), (3, 6, 0.05, 3), (3, 6, 0.5, 4), (6, 6, 1.0, 6), (1, 1, 0.0, 1), (1, 1, 1.0, 1)]
     for at_once, jobs, idle_share, expected in rows:
