@@ -71,6 +71,9 @@ const POLL: Duration = Duration::from_millis(500);
 /// The longest wait for anything that has no limit of its own. It allows for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);
 
+/// The size of the cluster.
+const NODES: u32 = 3;
+
 /// The bugs of `--planted`, each with text of the finding that it must cause.
 const BUGS: [(&str, &str); 3] = [
     ("early-promotion", "arrived before"),
@@ -101,8 +104,7 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
     }
     let mut verdict = CampaignVerdict::Passed;
     for (bug, text) in BUGS {
-        let result = Box::pin(run_part(arguments, Part::Faults, Some(bug))).await?;
-        if let Some(finding) = result.findings.iter().find(|it| it.contains(text)) {
+        if let Some(finding) = Box::pin(find_bug(arguments, bug, text)).await? {
             say(&format!("campaign production: the planted bug `{bug}` was found: {finding}"));
         } else {
             say(&format!("campaign production: FAILED: the planted bug `{bug}` was not found"));
@@ -110,6 +112,19 @@ pub async fn run(arguments: &Arguments) -> Outcome<CampaignVerdict> {
         }
     }
     Ok(verdict)
+}
+
+/// Returns the finding with `text` that a planted bug causes. Some bugs show only if a fault hits a leader to which
+/// another node forwards a put, so this tries one seed for each node that a fault can hit.
+async fn find_bug(arguments: &Arguments, bug: &str, text: &str) -> Outcome<Option<String>> {
+    for seed in (0..NODES).map(|offset| arguments.seed.wrapping_add(offset.into())) {
+        let result = Box::pin(run_part(&Arguments { seed, ..arguments.clone() }, Part::Faults, Some(bug))).await?;
+        if let Some(finding) = result.findings.into_iter().find(|it| it.contains(text)) {
+            return Ok(Some(finding));
+        }
+        say(&format!("campaign production: the faults of seed {seed} did not show the planted bug `{bug}`"));
+    }
+    Ok(None)
 }
 
 /// Runs the selected parts one after another. A part that fails does not stop the others.

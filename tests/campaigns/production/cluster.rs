@@ -121,7 +121,7 @@ impl Cluster {
     /// Starts the nodes, and a webhook receiver that they trust. `bug` is planted in each node.
     pub async fn form(arguments: &Arguments, bug: Option<&str>) -> Outcome<(Self, Receiver)> {
         let folder = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
-        let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(3) };
+        let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(super::NODES) };
         plan.environment.push(hung_disk::environment(folder.path())?);
         if let Some(bug) = bug {
             let binary = std::env::var_os(PLANTED_ENV)

@@ -529,8 +529,9 @@ async fn two_subscribers_share_a_queue() -> Outcome {
     let (daemon, client) = inbox().await?;
     let another = Client::operator(&daemon).await?;
     let (first, second) = (follow(&client, 7, LONG_S).await?, follow(&another, 25, LONG_S).await?);
-    let (first, second) = (tokio::spawn(consume(first)), tokio::spawn(consume(second)));
+    // A subscriber that keeps up may get everything, so neither reads until the messages exceed the credits of both.
     let put_ids = put(&client, 300).await?;
+    let (first, second) = (tokio::spawn(consume(first)), tokio::spawn(consume(second)));
     let (first, second) = (first.await??, second.await??);
     ensure!(!first.is_empty() && !second.is_empty(), "{} and {}", first.len(), second.len());
     assert_eq!(first.len() + second.len(), 300, "a message came twice or not at all");
