@@ -22,18 +22,26 @@ const KEYS: usize = 4;
 const BATCH: usize = 2;
 /// The faults of the short form last only seconds, and each must meet some puts.
 const SHORT_PAUSE_MS: u64 = 250;
+/// A planted bug shows only in a put that fails, and puts fail only until a new leader is elected. A key has one call
+/// open at most, so it takes more keys as well as shorter pauses to make that likely.
+const PLANTED_KEYS: usize = 16;
+const PLANTED_PAUSE_MS: u64 = 50;
 /// One in this many calls is repeated as if its reply had been lost.
 const LOST_ONE_IN: u64 = 3;
 
 /// Starts the producers of a workload.
 pub fn start(world: &Arc<World>, lane: &Arc<Lane>) -> Producers {
-    let between_calls =
-        Duration::from_millis(if world.is_short { SHORT_PAUSE_MS } else { lane.workload.pause_ms }) * BATCH as u32;
-    let pause = between_calls * KEYS as u32;
+    let (keys, pause_ms) = match (world.is_planted, world.is_short) {
+        (true, _) => (PLANTED_KEYS, PLANTED_PAUSE_MS),
+        (false, true) => (KEYS, SHORT_PAUSE_MS),
+        (false, false) => (KEYS, lane.workload.pause_ms),
+    };
+    let between_calls = Duration::from_millis(pause_ms) * BATCH as u32;
+    let pause = between_calls * keys as u32;
     let plan = ProducerPlan {
         batch: BATCH,
         detail_types: vec![GOOD.to_owned()],
-        ..ProducerPlan::retrying(KEYS, pause, lane.workload.name)
+        ..ProducerPlan::retrying(keys, pause, lane.workload.name)
     };
     Producers::through(plan, |key| KeySender {
         world: Arc::clone(world),

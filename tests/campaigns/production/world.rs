@@ -39,6 +39,8 @@ pub fn installed_nats() -> Option<PathBuf> {
 pub struct World {
     /// Whether this is the short form.
     pub is_short: bool,
+    /// Whether the nodes have a planted bug.
+    pub is_planted: bool,
     /// The workloads that run.
     pub lanes: Vec<Arc<Lane>>,
     receiver: Receiver,
@@ -91,7 +93,7 @@ fn arrival(body: &[u8], at_ms: u64) -> Arrival {
 impl World {
     /// Starts the cluster and the destinations, and creates the resources of each workload that can run.
     pub async fn create(arguments: &Arguments, bug: Option<&str>) -> Outcome<Self> {
-        let is_short = arguments.is_short;
+        let (is_short, is_planted) = (arguments.is_short, bug.is_some());
         let (cluster, receiver) = Box::pin(Cluster::form(arguments, bug)).await?;
         let proxy = Proxy::start()?;
         let broker = match installed_nats().filter(|_| !is_short) {
@@ -105,7 +107,7 @@ impl World {
         proxy.forward_to(broker.peer().address());
         let logins = Box::pin(cluster.create_accounts(&ACCOUNTS)).await?;
         let (lanes, errors) = (Vec::new(), Mutex::default());
-        let mut world = Self { is_short, lanes, receiver, broker, _proxy: proxy, errors, cluster };
+        let mut world = Self { is_short, is_planted, lanes, receiver, broker, _proxy: proxy, errors, cluster };
         let has_driver = |language| !is_short && programs::driver_path(language).is_some();
         for workload in WORKLOADS.iter().filter(|workload| workload.language().is_none_or(has_driver)) {
             let login = logins[workload.account].clone();

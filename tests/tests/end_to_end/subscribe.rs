@@ -528,14 +528,18 @@ async fn consume(mut subscription: Subscription) -> Outcome<Vec<String>> {
 async fn two_subscribers_share_a_queue() -> Outcome {
     let (daemon, client) = inbox().await?;
     let another = Client::operator(&daemon).await?;
-    let (first, second) = (follow(&client, 7, LONG_S).await?, follow(&another, 25, LONG_S).await?);
-    // A subscriber that keeps up may get everything, so neither reads until the messages exceed the credits of both.
-    let put_ids = put(&client, 300).await?;
+    let (mut first, mut second) = (follow(&client, 7, LONG_S).await?, follow(&another, 25, LONG_S).await?);
+    let (put_ids, mut earliest) = (put(&client, 300).await?, Vec::new());
+    // A subscriber that keeps up may get everything, so neither goes on until both have a message.
+    for subscription in [&mut first, &mut second] {
+        let message = timeout(WAIT_TIMEOUT, subscription.message()).await.context("a subscriber got nothing")??;
+        earliest.extend(ids(std::slice::from_ref(&message)));
+        subscription.ack(vec![message.receipt_handle]).await?;
+    }
     let (first, second) = (tokio::spawn(consume(first)), tokio::spawn(consume(second)));
-    let (first, second) = (first.await??, second.await??);
-    ensure!(!first.is_empty() && !second.is_empty(), "{} and {}", first.len(), second.len());
-    assert_eq!(first.len() + second.len(), 300, "a message came twice or not at all");
-    assert_eq!(first.into_iter().chain(second).collect::<BTreeSet<_>>(), put_ids);
+    let all = [earliest, first.await??, second.await??].concat();
+    assert_eq!(all.len(), 300, "a message came twice or not at all");
+    assert_eq!(all.into_iter().collect::<BTreeSet<_>>(), put_ids);
     ensure!(client.drain("inbox").await?.is_empty(), "something is left");
     Ok(())
 }
