@@ -18,7 +18,7 @@ type Message struct {
 	receipts receipts
 }
 
-// Ack deletes the message. It fails with RECEIPT_HANDLE_STALE if the message has been received again since.
+// Ack deletes the message. In a FIFO queue, it fails with RECEIPT_HANDLE_STALE after the visibility timeout.
 func (m *Message) Ack(ctx context.Context) error {
 	return asError(m.receipts.delete(ctx, m.ReceiptHandle))
 }

@@ -69,7 +69,7 @@ def test_an_event_is_delivered_after_a_redrive_to_a_corrected_target(daemon, bus
         event = explained(daemon, bus)["EventId"]
         hook(daemon, bus, url)
         eventually(lambda: event in json.dumps(daemon.bascule("dead-letter", "list", "--bus", bus)))
-        daemon.bascule("dead-letter", "redrive", event, "--bus", bus, "--fallback-target", "t")
+        daemon.bascule("dead-letter", "redrive", event, "--bus", bus)
         eventually(lambda: daemon.bascule("event", "explain", event, "--bus", bus)["Outcome"] == "DELIVERED")
 
 

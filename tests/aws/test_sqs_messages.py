@@ -153,12 +153,13 @@ def test_outdated_and_invalid_receipt_handles(sqs, url):
     old = receive(sqs, url)["ReceiptHandle"]
     sqs.change_message_visibility(QueueUrl=url, ReceiptHandle=old, VisibilityTimeout=0)
     new = receive(sqs, url)["ReceiptHandle"]
-    sqs.delete_message(QueueUrl=url, ReceiptHandle=old)
     with pytest.raises(sqs.exceptions.MessageNotInflight):
         sqs.change_message_visibility(QueueUrl=url, ReceiptHandle=old, VisibilityTimeout=0)
     with pytest.raises(sqs.exceptions.ReceiptHandleIsInvalid):
         sqs.delete_message(QueueUrl=url, ReceiptHandle="nonsense")
     assert counts(sqs, url) == [0, 1, 0]
+    sqs.delete_message(QueueUrl=url, ReceiptHandle=old)
+    assert counts(sqs, url) == [0, 0, 0]
     sqs.delete_message(QueueUrl=url, ReceiptHandle=new)
     with refused("InvalidParameterValue", "Message does not exist"):
         sqs.change_message_visibility(QueueUrl=url, ReceiptHandle=new, VisibilityTimeout=0)

@@ -5,6 +5,7 @@
 //! Never: a cluster with faults, which the order campaign has.
 
 mod delivery;
+mod destinations;
 mod fifo;
 mod operations;
 mod puts;

@@ -121,7 +121,7 @@ async fn a_message_settles_itself_also_after_its_subscription() -> Outcome {
     first.nack(Duration::ZERO).await?;
     let second = receive(&mut orders).await?;
     assert_eq!((&second.message_id, second.receive_count), (&first.message_id, 2));
-    assert_eq!(reason(first.ack().await), Some(Reason::ReceiptHandleStale));
+    assert_eq!(reason(first.nack(Duration::ZERO).await), Some(Reason::ReceiptHandleStale));
     orders.close().await?;
     tokio::spawn(async move { second.ack().await }).await??;
     wait_until_empty(&client).await

@@ -481,8 +481,9 @@ type CreateEventBusRequest struct {
 	StoreUncompressed bool `protobuf:"varint,10,opt,name=store_uncompressed,json=storeUncompressed,proto3" json:"store_uncompressed,omitempty"`
 	// Where events have their ordering key, unless their entry names one, such as `$.detail.order`. Empty for nowhere. A
 	// path is `$.source`, `$.detail-type`, one value below `$.detail` or `$.resources`, or a CloudEvent's attribute such
-	// as `ce:id`. The value must be a string or a number. If it is missing or null, the event has no key. The path also
-	// applies to inbound webhooks and to partners' events.
+	// as `ce:id`. The value must be a string or a number. If it is missing, null or empty, the event has no key. Spaces
+	// and all but printable ASCII are percent-encoded, and a result of more than 128 characters is replaced by the value's
+	// SHA-256. The path also applies to inbound webhooks, partners' events, and events from other buses and regions.
 	OrderingKeyPath string `protobuf:"bytes,11,opt,name=ordering_key_path,json=orderingKeyPath,proto3" json:"ordering_key_path,omitempty"`
 	// Where events have their client token, unless their entry names one. Empty for nowhere. The path has the same form
 	// as `ordering_key_path`. Inbound webhooks, and partners' events that have an id, are recognized by their own ids

@@ -212,8 +212,8 @@ type PutEventsRequestEntry struct {
 	// Ordered targets get the events with the same bus, publishing account and key in the order of their acceptance. 1 to
 	// 128 printable ASCII characters without spaces. Empty means the value at the bus's `ordering_key_path`, if any.
 	//
-	// If neither the entry nor the path gives a key, a CloudEvent's `partitionkey` is used, provided that it has the form
-	// of a key. An invalid key fails the entry with ENTRY_INVALID.
+	// If neither the entry nor the path gives a key, a CloudEvent's `partitionkey` is used like a value at the path.
+	// An invalid key fails the entry with ENTRY_INVALID.
 	//
 	// An ordered target gets the key in these ways:
 	//

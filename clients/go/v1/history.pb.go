@@ -365,7 +365,7 @@ const (
 	DiagnosisReason_DIAGNOSIS_REASON_DEAD_LETTER_DROPPED DiagnosisReason = 37
 	// The event's key was destroyed, or the stored event is damaged.
 	DiagnosisReason_DIAGNOSIS_REASON_UNDECRYPTABLE DiagnosisReason = 38
-	// The target was removed, or got a new ARN, while the event was pending.
+	// The target was removed while the event was pending.
 	DiagnosisReason_DIAGNOSIS_REASON_TARGET_REMOVED DiagnosisReason = 39
 	// The rule was deleted while the event was pending.
 	DiagnosisReason_DIAGNOSIS_REASON_RULE_DELETED DiagnosisReason = 40

@@ -211,7 +211,8 @@ type Queue struct {
 	//
 	// As a target, a FIFO queue is always ordered, and drops a repeated delivery for 15 minutes. The message group is the
 	// target's `message_group_id`, or else the event's ordering key, or else the event's id. A FIFO queue cannot be the
-	// dead-letter queue of a target or a bus.
+	// dead-letter queue of a target or a bus. With `content_based_deduplication`, it drops a delivery instead if it got
+	// the same body within five minutes.
 	FifoQueue bool `protobuf:"varint,30,opt,name=fifo_queue,json=fifoQueue,proto3" json:"fifo_queue,omitempty"`
 	// For a FIFO queue: whether a message without a deduplication id gets the SHA-256 of its body as one.
 	ContentBasedDeduplication bool `protobuf:"varint,31,opt,name=content_based_deduplication,json=contentBasedDeduplication,proto3" json:"content_based_deduplication,omitempty"`
@@ -988,6 +989,8 @@ type UpdateQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The updated queue; unchanged after a dry run.
 	Queue *Queue `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// A warning if a shorter retention period deletes messages now.
+	Warnings []*Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1027,6 +1030,13 @@ func (*UpdateQueueResponse) Descriptor() ([]byte, []int) {
 func (x *UpdateQueueResponse) GetQueue() *Queue {
 	if x != nil {
 		return x.Queue
+	}
+	return nil
+}
+
+func (x *UpdateQueueResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1105,7 +1115,7 @@ func (x *DeleteQueueRequest) GetValidateOnly() bool {
 // The queue is deleted.
 type DeleteQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Warnings about targets and dead-letter settings that still use the queue.
+	// Warnings about targets and dead-letter settings that still use the queue, and about the messages that it has.
 	Warnings []*Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
@@ -1224,7 +1234,7 @@ func (x *PurgeQueueRequest) GetValidateOnly() bool {
 // The queue was emptied.
 type PurgeQueueResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How many messages were deleted.
+	// How many messages were deleted. For a dry run, how many were counted.
 	DeletedMessageCount uint64 `protobuf:"varint,1,opt,name=deleted_message_count,json=deletedMessageCount,proto3" json:"deleted_message_count,omitempty"`
 	// Control index of the view used for this request.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
@@ -2095,7 +2105,7 @@ type QueueMessage struct {
 	// The event as JSON text, or the output of the target's input transformer.
 	Body string `protobuf:"bytes,3,opt,name=body,proto3" json:"body,omitempty"`
 	// Identifies this receive for DeleteMessage and ChangeMessageVisibility. Opaque, at most 1,024 characters. It becomes
-	// stale when the message is received again.
+	// stale when the message is received again, except that it can still delete a message of a standard queue.
 	ReceiptHandle string `protobuf:"bytes,2,opt,name=receipt_handle,json=receiptHandle,proto3" json:"receipt_handle,omitempty"`
 	// The attributes that were given to SendMessage.
 	MessageAttributes map[string]*MessageAttribute `protobuf:"bytes,8,rep,name=message_attributes,json=messageAttributes,proto3" json:"message_attributes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
@@ -5193,9 +5203,10 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x18_sqs_managed_sse_enabledB\x1e\n" +
 	"\x1c_content_based_deduplicationB\x16\n" +
 	"\x14_deduplication_scopeB\x18\n" +
-	"\x16_fifo_throughput_limit\"c\n" +
+	"\x16_fifo_throughput_limit\"\x9a\x01\n" +
 	"\x13UpdateQueueResponse\x12'\n" +
-	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
+	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x125\n" +
+	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
 	"\x12DeleteQueueRequest\x12#\n" +
 	"\n" +
@@ -5690,94 +5701,95 @@ var file_bascule_v1_queues_proto_depIdxs = []int32{
 	4,  // 8: bascule.v1.UpdateQueueRequest.redrive_policy:type_name -> bascule.v1.RedrivePolicy
 	3,  // 9: bascule.v1.UpdateQueueRequest.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
 	2,  // 10: bascule.v1.UpdateQueueResponse.queue:type_name -> bascule.v1.Queue
-	74, // 11: bascule.v1.DeleteQueueResponse.warnings:type_name -> bascule.v1.Warning
-	2,  // 12: bascule.v1.DescribeQueueResponse.queue:type_name -> bascule.v1.Queue
-	2,  // 13: bascule.v1.PutQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
-	75, // 14: bascule.v1.PutQueuePolicyResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	2,  // 15: bascule.v1.DeleteQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
-	2,  // 16: bascule.v1.ListQueuesResponse.queues:type_name -> bascule.v1.Queue
-	21, // 17: bascule.v1.ListQueuesResponse.counts:type_name -> bascule.v1.QueueCounts
-	24, // 18: bascule.v1.ReceiveMessageResponse.messages:type_name -> bascule.v1.QueueMessage
-	73, // 19: bascule.v1.QueueMessage.sent_time:type_name -> google.protobuf.Timestamp
-	73, // 20: bascule.v1.QueueMessage.first_received_time:type_name -> google.protobuf.Timestamp
-	68, // 21: bascule.v1.QueueMessage.attributes:type_name -> bascule.v1.QueueMessage.AttributesEntry
-	69, // 22: bascule.v1.QueueMessage.message_attributes:type_name -> bascule.v1.QueueMessage.MessageAttributesEntry
-	27, // 23: bascule.v1.DeleteMessageResponse.results:type_name -> bascule.v1.DeleteMessageResult
-	31, // 24: bascule.v1.SubscribeRequest.start:type_name -> bascule.v1.SubscribeStart
-	32, // 25: bascule.v1.SubscribeRequest.credit:type_name -> bascule.v1.SubscribeCredit
-	33, // 26: bascule.v1.SubscribeRequest.ack:type_name -> bascule.v1.SubscribeAck
-	34, // 27: bascule.v1.SubscribeRequest.nack:type_name -> bascule.v1.SubscribeNack
-	35, // 28: bascule.v1.SubscribeRequest.extend:type_name -> bascule.v1.SubscribeExtend
-	37, // 29: bascule.v1.SubscribeResponse.messages:type_name -> bascule.v1.SubscribeMessages
-	38, // 30: bascule.v1.SubscribeResponse.settled:type_name -> bascule.v1.SubscribeSettled
-	40, // 31: bascule.v1.SubscribeResponse.state:type_name -> bascule.v1.SubscribeState
-	24, // 32: bascule.v1.SubscribeMessages.messages:type_name -> bascule.v1.QueueMessage
-	39, // 33: bascule.v1.SubscribeSettled.results:type_name -> bascule.v1.SettledReceipt
-	0,  // 34: bascule.v1.SubscribeState.state:type_name -> bascule.v1.SubscriptionState
-	43, // 35: bascule.v1.SendMessageRequest.entries:type_name -> bascule.v1.SendMessageEntry
-	70, // 36: bascule.v1.SendMessageEntry.message_attributes:type_name -> bascule.v1.SendMessageEntry.MessageAttributesEntry
-	45, // 37: bascule.v1.SendMessageResponse.results:type_name -> bascule.v1.SendMessageResult
-	71, // 38: bascule.v1.TagQueueRequest.tags:type_name -> bascule.v1.TagQueueRequest.TagsEntry
-	72, // 39: bascule.v1.ListQueueTagsResponse.tags:type_name -> bascule.v1.ListQueueTagsResponse.TagsEntry
-	75, // 40: bascule.v1.AddQueuePermissionResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	1,  // 41: bascule.v1.MessageMoveTask.status:type_name -> bascule.v1.MoveTaskStatus
-	73, // 42: bascule.v1.MessageMoveTask.start_time:type_name -> google.protobuf.Timestamp
-	60, // 43: bascule.v1.StartMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
-	60, // 44: bascule.v1.CancelMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
-	60, // 45: bascule.v1.ListMessageMoveTasksResponse.tasks:type_name -> bascule.v1.MessageMoveTask
-	41, // 46: bascule.v1.QueueMessage.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
-	41, // 47: bascule.v1.SendMessageEntry.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
-	5,  // 48: bascule.v1.Queues.CreateQueue:input_type -> bascule.v1.CreateQueueRequest
-	7,  // 49: bascule.v1.Queues.UpdateQueue:input_type -> bascule.v1.UpdateQueueRequest
-	9,  // 50: bascule.v1.Queues.DeleteQueue:input_type -> bascule.v1.DeleteQueueRequest
-	11, // 51: bascule.v1.Queues.PurgeQueue:input_type -> bascule.v1.PurgeQueueRequest
-	13, // 52: bascule.v1.Queues.DescribeQueue:input_type -> bascule.v1.DescribeQueueRequest
-	19, // 53: bascule.v1.Queues.ListQueues:input_type -> bascule.v1.ListQueuesRequest
-	15, // 54: bascule.v1.Queues.PutQueuePolicy:input_type -> bascule.v1.PutQueuePolicyRequest
-	17, // 55: bascule.v1.Queues.DeleteQueuePolicy:input_type -> bascule.v1.DeleteQueuePolicyRequest
-	22, // 56: bascule.v1.Queues.ReceiveMessage:input_type -> bascule.v1.ReceiveMessageRequest
-	25, // 57: bascule.v1.Queues.DeleteMessage:input_type -> bascule.v1.DeleteMessageRequest
-	28, // 58: bascule.v1.Queues.ChangeMessageVisibility:input_type -> bascule.v1.ChangeMessageVisibilityRequest
-	30, // 59: bascule.v1.Queues.Subscribe:input_type -> bascule.v1.SubscribeRequest
-	42, // 60: bascule.v1.Queues.SendMessage:input_type -> bascule.v1.SendMessageRequest
-	46, // 61: bascule.v1.Queues.GetQueueArn:input_type -> bascule.v1.GetQueueArnRequest
-	48, // 62: bascule.v1.Queues.TagQueue:input_type -> bascule.v1.TagQueueRequest
-	50, // 63: bascule.v1.Queues.UntagQueue:input_type -> bascule.v1.UntagQueueRequest
-	52, // 64: bascule.v1.Queues.ListQueueTags:input_type -> bascule.v1.ListQueueTagsRequest
-	54, // 65: bascule.v1.Queues.AddQueuePermission:input_type -> bascule.v1.AddQueuePermissionRequest
-	56, // 66: bascule.v1.Queues.RemoveQueuePermission:input_type -> bascule.v1.RemoveQueuePermissionRequest
-	58, // 67: bascule.v1.Queues.ListDeadLetterSourceQueues:input_type -> bascule.v1.ListDeadLetterSourceQueuesRequest
-	61, // 68: bascule.v1.Queues.StartMessageMoveTask:input_type -> bascule.v1.StartMessageMoveTaskRequest
-	63, // 69: bascule.v1.Queues.CancelMessageMoveTask:input_type -> bascule.v1.CancelMessageMoveTaskRequest
-	65, // 70: bascule.v1.Queues.ListMessageMoveTasks:input_type -> bascule.v1.ListMessageMoveTasksRequest
-	6,  // 71: bascule.v1.Queues.CreateQueue:output_type -> bascule.v1.CreateQueueResponse
-	8,  // 72: bascule.v1.Queues.UpdateQueue:output_type -> bascule.v1.UpdateQueueResponse
-	10, // 73: bascule.v1.Queues.DeleteQueue:output_type -> bascule.v1.DeleteQueueResponse
-	12, // 74: bascule.v1.Queues.PurgeQueue:output_type -> bascule.v1.PurgeQueueResponse
-	14, // 75: bascule.v1.Queues.DescribeQueue:output_type -> bascule.v1.DescribeQueueResponse
-	20, // 76: bascule.v1.Queues.ListQueues:output_type -> bascule.v1.ListQueuesResponse
-	16, // 77: bascule.v1.Queues.PutQueuePolicy:output_type -> bascule.v1.PutQueuePolicyResponse
-	18, // 78: bascule.v1.Queues.DeleteQueuePolicy:output_type -> bascule.v1.DeleteQueuePolicyResponse
-	23, // 79: bascule.v1.Queues.ReceiveMessage:output_type -> bascule.v1.ReceiveMessageResponse
-	26, // 80: bascule.v1.Queues.DeleteMessage:output_type -> bascule.v1.DeleteMessageResponse
-	29, // 81: bascule.v1.Queues.ChangeMessageVisibility:output_type -> bascule.v1.ChangeMessageVisibilityResponse
-	36, // 82: bascule.v1.Queues.Subscribe:output_type -> bascule.v1.SubscribeResponse
-	44, // 83: bascule.v1.Queues.SendMessage:output_type -> bascule.v1.SendMessageResponse
-	47, // 84: bascule.v1.Queues.GetQueueArn:output_type -> bascule.v1.GetQueueArnResponse
-	49, // 85: bascule.v1.Queues.TagQueue:output_type -> bascule.v1.TagQueueResponse
-	51, // 86: bascule.v1.Queues.UntagQueue:output_type -> bascule.v1.UntagQueueResponse
-	53, // 87: bascule.v1.Queues.ListQueueTags:output_type -> bascule.v1.ListQueueTagsResponse
-	55, // 88: bascule.v1.Queues.AddQueuePermission:output_type -> bascule.v1.AddQueuePermissionResponse
-	57, // 89: bascule.v1.Queues.RemoveQueuePermission:output_type -> bascule.v1.RemoveQueuePermissionResponse
-	59, // 90: bascule.v1.Queues.ListDeadLetterSourceQueues:output_type -> bascule.v1.ListDeadLetterSourceQueuesResponse
-	62, // 91: bascule.v1.Queues.StartMessageMoveTask:output_type -> bascule.v1.StartMessageMoveTaskResponse
-	64, // 92: bascule.v1.Queues.CancelMessageMoveTask:output_type -> bascule.v1.CancelMessageMoveTaskResponse
-	66, // 93: bascule.v1.Queues.ListMessageMoveTasks:output_type -> bascule.v1.ListMessageMoveTasksResponse
-	71, // [71:94] is the sub-list for method output_type
-	48, // [48:71] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	74, // 11: bascule.v1.UpdateQueueResponse.warnings:type_name -> bascule.v1.Warning
+	74, // 12: bascule.v1.DeleteQueueResponse.warnings:type_name -> bascule.v1.Warning
+	2,  // 13: bascule.v1.DescribeQueueResponse.queue:type_name -> bascule.v1.Queue
+	2,  // 14: bascule.v1.PutQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
+	75, // 15: bascule.v1.PutQueuePolicyResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	2,  // 16: bascule.v1.DeleteQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
+	2,  // 17: bascule.v1.ListQueuesResponse.queues:type_name -> bascule.v1.Queue
+	21, // 18: bascule.v1.ListQueuesResponse.counts:type_name -> bascule.v1.QueueCounts
+	24, // 19: bascule.v1.ReceiveMessageResponse.messages:type_name -> bascule.v1.QueueMessage
+	73, // 20: bascule.v1.QueueMessage.sent_time:type_name -> google.protobuf.Timestamp
+	73, // 21: bascule.v1.QueueMessage.first_received_time:type_name -> google.protobuf.Timestamp
+	68, // 22: bascule.v1.QueueMessage.attributes:type_name -> bascule.v1.QueueMessage.AttributesEntry
+	69, // 23: bascule.v1.QueueMessage.message_attributes:type_name -> bascule.v1.QueueMessage.MessageAttributesEntry
+	27, // 24: bascule.v1.DeleteMessageResponse.results:type_name -> bascule.v1.DeleteMessageResult
+	31, // 25: bascule.v1.SubscribeRequest.start:type_name -> bascule.v1.SubscribeStart
+	32, // 26: bascule.v1.SubscribeRequest.credit:type_name -> bascule.v1.SubscribeCredit
+	33, // 27: bascule.v1.SubscribeRequest.ack:type_name -> bascule.v1.SubscribeAck
+	34, // 28: bascule.v1.SubscribeRequest.nack:type_name -> bascule.v1.SubscribeNack
+	35, // 29: bascule.v1.SubscribeRequest.extend:type_name -> bascule.v1.SubscribeExtend
+	37, // 30: bascule.v1.SubscribeResponse.messages:type_name -> bascule.v1.SubscribeMessages
+	38, // 31: bascule.v1.SubscribeResponse.settled:type_name -> bascule.v1.SubscribeSettled
+	40, // 32: bascule.v1.SubscribeResponse.state:type_name -> bascule.v1.SubscribeState
+	24, // 33: bascule.v1.SubscribeMessages.messages:type_name -> bascule.v1.QueueMessage
+	39, // 34: bascule.v1.SubscribeSettled.results:type_name -> bascule.v1.SettledReceipt
+	0,  // 35: bascule.v1.SubscribeState.state:type_name -> bascule.v1.SubscriptionState
+	43, // 36: bascule.v1.SendMessageRequest.entries:type_name -> bascule.v1.SendMessageEntry
+	70, // 37: bascule.v1.SendMessageEntry.message_attributes:type_name -> bascule.v1.SendMessageEntry.MessageAttributesEntry
+	45, // 38: bascule.v1.SendMessageResponse.results:type_name -> bascule.v1.SendMessageResult
+	71, // 39: bascule.v1.TagQueueRequest.tags:type_name -> bascule.v1.TagQueueRequest.TagsEntry
+	72, // 40: bascule.v1.ListQueueTagsResponse.tags:type_name -> bascule.v1.ListQueueTagsResponse.TagsEntry
+	75, // 41: bascule.v1.AddQueuePermissionResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	1,  // 42: bascule.v1.MessageMoveTask.status:type_name -> bascule.v1.MoveTaskStatus
+	73, // 43: bascule.v1.MessageMoveTask.start_time:type_name -> google.protobuf.Timestamp
+	60, // 44: bascule.v1.StartMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
+	60, // 45: bascule.v1.CancelMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
+	60, // 46: bascule.v1.ListMessageMoveTasksResponse.tasks:type_name -> bascule.v1.MessageMoveTask
+	41, // 47: bascule.v1.QueueMessage.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
+	41, // 48: bascule.v1.SendMessageEntry.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
+	5,  // 49: bascule.v1.Queues.CreateQueue:input_type -> bascule.v1.CreateQueueRequest
+	7,  // 50: bascule.v1.Queues.UpdateQueue:input_type -> bascule.v1.UpdateQueueRequest
+	9,  // 51: bascule.v1.Queues.DeleteQueue:input_type -> bascule.v1.DeleteQueueRequest
+	11, // 52: bascule.v1.Queues.PurgeQueue:input_type -> bascule.v1.PurgeQueueRequest
+	13, // 53: bascule.v1.Queues.DescribeQueue:input_type -> bascule.v1.DescribeQueueRequest
+	19, // 54: bascule.v1.Queues.ListQueues:input_type -> bascule.v1.ListQueuesRequest
+	15, // 55: bascule.v1.Queues.PutQueuePolicy:input_type -> bascule.v1.PutQueuePolicyRequest
+	17, // 56: bascule.v1.Queues.DeleteQueuePolicy:input_type -> bascule.v1.DeleteQueuePolicyRequest
+	22, // 57: bascule.v1.Queues.ReceiveMessage:input_type -> bascule.v1.ReceiveMessageRequest
+	25, // 58: bascule.v1.Queues.DeleteMessage:input_type -> bascule.v1.DeleteMessageRequest
+	28, // 59: bascule.v1.Queues.ChangeMessageVisibility:input_type -> bascule.v1.ChangeMessageVisibilityRequest
+	30, // 60: bascule.v1.Queues.Subscribe:input_type -> bascule.v1.SubscribeRequest
+	42, // 61: bascule.v1.Queues.SendMessage:input_type -> bascule.v1.SendMessageRequest
+	46, // 62: bascule.v1.Queues.GetQueueArn:input_type -> bascule.v1.GetQueueArnRequest
+	48, // 63: bascule.v1.Queues.TagQueue:input_type -> bascule.v1.TagQueueRequest
+	50, // 64: bascule.v1.Queues.UntagQueue:input_type -> bascule.v1.UntagQueueRequest
+	52, // 65: bascule.v1.Queues.ListQueueTags:input_type -> bascule.v1.ListQueueTagsRequest
+	54, // 66: bascule.v1.Queues.AddQueuePermission:input_type -> bascule.v1.AddQueuePermissionRequest
+	56, // 67: bascule.v1.Queues.RemoveQueuePermission:input_type -> bascule.v1.RemoveQueuePermissionRequest
+	58, // 68: bascule.v1.Queues.ListDeadLetterSourceQueues:input_type -> bascule.v1.ListDeadLetterSourceQueuesRequest
+	61, // 69: bascule.v1.Queues.StartMessageMoveTask:input_type -> bascule.v1.StartMessageMoveTaskRequest
+	63, // 70: bascule.v1.Queues.CancelMessageMoveTask:input_type -> bascule.v1.CancelMessageMoveTaskRequest
+	65, // 71: bascule.v1.Queues.ListMessageMoveTasks:input_type -> bascule.v1.ListMessageMoveTasksRequest
+	6,  // 72: bascule.v1.Queues.CreateQueue:output_type -> bascule.v1.CreateQueueResponse
+	8,  // 73: bascule.v1.Queues.UpdateQueue:output_type -> bascule.v1.UpdateQueueResponse
+	10, // 74: bascule.v1.Queues.DeleteQueue:output_type -> bascule.v1.DeleteQueueResponse
+	12, // 75: bascule.v1.Queues.PurgeQueue:output_type -> bascule.v1.PurgeQueueResponse
+	14, // 76: bascule.v1.Queues.DescribeQueue:output_type -> bascule.v1.DescribeQueueResponse
+	20, // 77: bascule.v1.Queues.ListQueues:output_type -> bascule.v1.ListQueuesResponse
+	16, // 78: bascule.v1.Queues.PutQueuePolicy:output_type -> bascule.v1.PutQueuePolicyResponse
+	18, // 79: bascule.v1.Queues.DeleteQueuePolicy:output_type -> bascule.v1.DeleteQueuePolicyResponse
+	23, // 80: bascule.v1.Queues.ReceiveMessage:output_type -> bascule.v1.ReceiveMessageResponse
+	26, // 81: bascule.v1.Queues.DeleteMessage:output_type -> bascule.v1.DeleteMessageResponse
+	29, // 82: bascule.v1.Queues.ChangeMessageVisibility:output_type -> bascule.v1.ChangeMessageVisibilityResponse
+	36, // 83: bascule.v1.Queues.Subscribe:output_type -> bascule.v1.SubscribeResponse
+	44, // 84: bascule.v1.Queues.SendMessage:output_type -> bascule.v1.SendMessageResponse
+	47, // 85: bascule.v1.Queues.GetQueueArn:output_type -> bascule.v1.GetQueueArnResponse
+	49, // 86: bascule.v1.Queues.TagQueue:output_type -> bascule.v1.TagQueueResponse
+	51, // 87: bascule.v1.Queues.UntagQueue:output_type -> bascule.v1.UntagQueueResponse
+	53, // 88: bascule.v1.Queues.ListQueueTags:output_type -> bascule.v1.ListQueueTagsResponse
+	55, // 89: bascule.v1.Queues.AddQueuePermission:output_type -> bascule.v1.AddQueuePermissionResponse
+	57, // 90: bascule.v1.Queues.RemoveQueuePermission:output_type -> bascule.v1.RemoveQueuePermissionResponse
+	59, // 91: bascule.v1.Queues.ListDeadLetterSourceQueues:output_type -> bascule.v1.ListDeadLetterSourceQueuesResponse
+	62, // 92: bascule.v1.Queues.StartMessageMoveTask:output_type -> bascule.v1.StartMessageMoveTaskResponse
+	64, // 93: bascule.v1.Queues.CancelMessageMoveTask:output_type -> bascule.v1.CancelMessageMoveTaskResponse
+	66, // 94: bascule.v1.Queues.ListMessageMoveTasks:output_type -> bascule.v1.ListMessageMoveTasksResponse
+	72, // [72:95] is the sub-list for method output_type
+	49, // [49:72] is the sub-list for method input_type
+	49, // [49:49] is the sub-list for extension type_name
+	49, // [49:49] is the sub-list for extension extendee
+	0,  // [0:49] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_queues_proto_init() }

@@ -163,8 +163,8 @@ type RegionLinkStatus struct {
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,8,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
 	// How far the other region's clock is ahead of this one, in milliseconds.
 	ClockOffsetMs int64 `protobuf:"varint,9,opt,name=clock_offset_ms,json=clockOffsetMs,proto3" json:"clock_offset_ms,omitempty"`
-	// What could not be checked. At the sender, also up to 10 forwarders that are paused or not allowed to send, with the
-	// reason.
+	// What could not be checked. At the sender, also up to 10 forwarders that are paused, not allowed to send or
+	// without their encryption key, with the reason.
 	Notes         []string `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -418,8 +418,9 @@ type ScheduleTarget struct {
 	//   - `eventbridge:putEvents`: `Entries` with a single entry, which has `Source`, `DetailType`, `Detail` and
 	//     `EventBusName`.
 	//
-	// `MessageDeduplicationId` and the `Name` of an execution are accepted with the value `<aws.scheduler.execution-id>`.
-	// They then get the id of the delivery, which is also unique to the run.
+	// A message for a FIFO queue or topic can have a `MessageDeduplicationId`, with the same placeholders as `input`.
+	// The `Name` of an execution is accepted with the value `<aws.scheduler.execution-id>`. It then gets the id of the
+	// delivery, which is also unique to the run.
 	Arn string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
 	// The role for deliveries. It must be in the schedule's account, and trust scheduler.amazonaws.com. Required.
 	RoleArn string `protobuf:"bytes,2,opt,name=role_arn,json=roleArn,proto3" json:"role_arn,omitempty"`

@@ -104,6 +104,7 @@ type Target struct {
 	// Output only: whether deliveries to the target are paused.
 	Paused bool `protobuf:"varint,14,opt,name=paused,proto3" json:"paused,omitempty"`
 	// Whether the target gets the events of one ordering key one at a time, in order. A FIFO queue or topic always does.
+	// The ordered targets of a bus that have the same ARN and act for the same account keep one order together.
 	// If absent, an existing target keeps its setting. A change applies to later events.
 	Ordered       *bool `protobuf:"varint,16,opt,name=ordered,proto3,oneof" json:"ordered,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -347,7 +348,7 @@ type CallSettings struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Time for one call, 100 to 60,000 milliseconds.
 	TimeoutMs *uint32 `protobuf:"varint,1,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
-	// Calls that one node has open at the same time, 1 to 128.
+	// The most calls that one node has open at the same time, 1 to 128. It opens fewer while the target is overloaded.
 	//
 	// For Kafka, this limits the calls to each broker, for all targets of the destination that have the same call
 	// settings. For NATS and RabbitMQ, a target has at most this number times the batch size of unconfirmed events. For
@@ -873,6 +874,8 @@ type RemoveTargetsResponse struct {
 	FailedEntryCount uint32 `protobuf:"varint,1,opt,name=failed_entry_count,json=failedEntryCount,proto3" json:"failed_entry_count,omitempty"`
 	// One per entry that was not removed.
 	FailedEntries []*TargetFailure `protobuf:"bytes,2,rep,name=failed_entries,json=failedEntries,proto3" json:"failed_entries,omitempty"`
+	// How many undelivered events are dropped with each target that has any.
+	Warnings []*Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, or if nothing was removed, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -919,6 +922,13 @@ func (x *RemoveTargetsResponse) GetFailedEntryCount() uint32 {
 func (x *RemoveTargetsResponse) GetFailedEntries() []*TargetFailure {
 	if x != nil {
 		return x.FailedEntries
+	}
+	return nil
+}
+
+func (x *RemoveTargetsResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1295,10 +1305,11 @@ const file_bascule_v1_targets_proto_rawDesc = "" +
 	"\x05force\x18\x04 \x01(\bR\x05force\x12#\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xac\x01\n" +
+	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xe3\x01\n" +
 	"\x15RemoveTargetsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12@\n" +
-	"\x0efailed_entries\x18\x02 \x03(\v2\x19.bascule.v1.TargetFailureR\rfailedEntries\x12#\n" +
+	"\x0efailed_entries\x18\x02 \x03(\v2\x19.bascule.v1.TargetFailureR\rfailedEntries\x125\n" +
+	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x02\n" +
 	"\x18ListTargetsByRuleRequest\x12\x18\n" +
 	"\x04rule\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12*\n" +
@@ -1383,20 +1394,21 @@ var file_bascule_v1_targets_proto_depIdxs = []int32{
 	6,  // 11: bascule.v1.PutTargetsResponse.failed_entries:type_name -> bascule.v1.TargetFailure
 	20, // 12: bascule.v1.PutTargetsResponse.warnings:type_name -> bascule.v1.Warning
 	6,  // 13: bascule.v1.RemoveTargetsResponse.failed_entries:type_name -> bascule.v1.TargetFailure
-	0,  // 14: bascule.v1.ListTargetsByRuleResponse.targets:type_name -> bascule.v1.Target
-	7,  // 15: bascule.v1.Targets.PutTargets:input_type -> bascule.v1.PutTargetsRequest
-	9,  // 16: bascule.v1.Targets.RemoveTargets:input_type -> bascule.v1.RemoveTargetsRequest
-	11, // 17: bascule.v1.Targets.ListTargetsByRule:input_type -> bascule.v1.ListTargetsByRuleRequest
-	13, // 18: bascule.v1.Targets.ListRuleNamesByTarget:input_type -> bascule.v1.ListRuleNamesByTargetRequest
-	8,  // 19: bascule.v1.Targets.PutTargets:output_type -> bascule.v1.PutTargetsResponse
-	10, // 20: bascule.v1.Targets.RemoveTargets:output_type -> bascule.v1.RemoveTargetsResponse
-	12, // 21: bascule.v1.Targets.ListTargetsByRule:output_type -> bascule.v1.ListTargetsByRuleResponse
-	14, // 22: bascule.v1.Targets.ListRuleNamesByTarget:output_type -> bascule.v1.ListRuleNamesByTargetResponse
-	19, // [19:23] is the sub-list for method output_type
-	15, // [15:19] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	20, // 14: bascule.v1.RemoveTargetsResponse.warnings:type_name -> bascule.v1.Warning
+	0,  // 15: bascule.v1.ListTargetsByRuleResponse.targets:type_name -> bascule.v1.Target
+	7,  // 16: bascule.v1.Targets.PutTargets:input_type -> bascule.v1.PutTargetsRequest
+	9,  // 17: bascule.v1.Targets.RemoveTargets:input_type -> bascule.v1.RemoveTargetsRequest
+	11, // 18: bascule.v1.Targets.ListTargetsByRule:input_type -> bascule.v1.ListTargetsByRuleRequest
+	13, // 19: bascule.v1.Targets.ListRuleNamesByTarget:input_type -> bascule.v1.ListRuleNamesByTargetRequest
+	8,  // 20: bascule.v1.Targets.PutTargets:output_type -> bascule.v1.PutTargetsResponse
+	10, // 21: bascule.v1.Targets.RemoveTargets:output_type -> bascule.v1.RemoveTargetsResponse
+	12, // 22: bascule.v1.Targets.ListTargetsByRule:output_type -> bascule.v1.ListTargetsByRuleResponse
+	14, // 23: bascule.v1.Targets.ListRuleNamesByTarget:output_type -> bascule.v1.ListRuleNamesByTargetResponse
+	20, // [20:24] is the sub-list for method output_type
+	16, // [16:20] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_targets_proto_init() }

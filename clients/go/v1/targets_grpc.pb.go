@@ -39,7 +39,9 @@ type TargetsClient interface {
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
 	// not exist or does not allow the rule is accepted with a warning.
 	//
-	// A new ARN for an existing id cancels that target's pending deliveries. A paused target stays paused.
+	// If an existing id gets a new ARN, the target's pending deliveries go there, and their retries are due at once.
+	// Their age starts again, and a paused target stays paused. Only if an account other than the bus's replaces a target
+	// that it did not put, they are dropped, with a warning.
 	//
 	// These ARNs name targets that are configured in this cluster:
 	//
@@ -139,7 +141,9 @@ type TargetsServer interface {
 	// region or partition is rejected, unless a connection of the account says how to reach it. A queue or bus that does
 	// not exist or does not allow the rule is accepted with a warning.
 	//
-	// A new ARN for an existing id cancels that target's pending deliveries. A paused target stays paused.
+	// If an existing id gets a new ARN, the target's pending deliveries go there, and their retries are due at once.
+	// Their age starts again, and a paused target stays paused. Only if an account other than the bus's replaces a target
+	// that it did not put, they are dropped, with a warning.
 	//
 	// These ARNs name targets that are configured in this cluster:
 	//

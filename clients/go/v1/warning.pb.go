@@ -29,7 +29,7 @@ type Warning struct {
 	// The reason: RESOURCE_NOT_FOUND if a referenced resource does not exist, ACCESS_DENIED if it may not be used,
 	// INVALID_STATE if it is inactive, RESOURCE_IN_USE if a deleted resource is still referenced, BUS_LOOP if a
 	// target leads back to its rule's bus, ROUTE_KEPT if a target does not use a connection that now claims its ARN,
-	// NO_SCHEMA_MATCHES if a rule's pattern matches no registered schema,
+	// NO_SCHEMA_MATCHES if a rule's pattern matches no registered schema, DISCARDS_DATA if events or messages are lost,
 	// REGION_UNKNOWN if a region-only bus has a target or collector whose region cannot be checked, or NOT_ENCRYPTED if
 	// a delivery log holds the events of a bus that has a customer-managed key.
 	WarningCode string `protobuf:"bytes,1,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`

@@ -11,7 +11,7 @@ export interface JsonMessage extends QueueMessage {
 
 /** A message of a subscription. A copy, as from spreading, has only the fields. */
 export interface ReceivedMessage extends JsonMessage {
-  /** Deletes the message. Fails with `RECEIPT_HANDLE_STALE` if it has been received again since. */
+  /** Deletes the message. In a FIFO queue, fails with `RECEIPT_HANDLE_STALE` after the timeout. */
   ack(): Promise<void>;
   /** Returns the message to the queue, which delivers it again after `delaySeconds`. */
   nack(delaySeconds?: number): Promise<void>;

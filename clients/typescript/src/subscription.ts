@@ -36,7 +36,7 @@ export class Subscription implements AsyncIterable<ReceivedMessage> {
     }
   }
 
-  /** Deletes a message. Fails with `RECEIPT_HANDLE_STALE` if it has been received again since. */
+  /** Deletes a message. In a FIFO queue, fails with `RECEIPT_HANDLE_STALE` after the timeout. */
   ack(receiptHandle: string): Promise<void> {
     return this.#feed.receipts.delete(receiptHandle);
   }

@@ -62,5 +62,6 @@ pub fn message(text: &'static str) -> Message {
         http: Default::default(),
         order: None,
         attributes: Vec::new(),
+        deduplication_id: None,
     }
 }

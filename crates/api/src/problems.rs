@@ -12,7 +12,10 @@ pub mod damage;
 use bascule_model::size;
 use bascule_model::time::Millis;
 
-use crate::admin::v1::{CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, NodeDisk, NodeState};
+use crate::admin::v1::{
+    CertificateOwner, DescribeClusterResponse, DiskStage, DownLink, EndingCertificate, NodeDisk, NodeState,
+    TargetDelivery,
+};
 
 /// A node whose clock is off by more than this gives up leadership of its groups.
 const CLOCK_LIMIT_MS: u64 = 2_000;
@@ -52,6 +55,12 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
             ));
         }
     }
+    lines.extend(response.down_links.iter().map(|DownLink { region, pending_events }| {
+        format!(
+            "the link to {region} is down, and at least {pending_events} events wait for it: `bascule region link \
+             describe {region}` shows why"
+        )
+    }));
     lines.extend(availability::at_risk(response));
     lines.extend(response.ending_certificates.iter().map(expiry_warning));
     lines.extend(backups::problem(response));
@@ -64,6 +73,20 @@ pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
     let text = "to do: the keys from before the last rotation are still accepted, also from a removed node. Give clients \
                 new certificates, then run `bascule cluster rotation retire` (docs/operate/rotation.md)";
     response.accepts_old_keys().then(|| text.to_owned())
+}
+
+/// Names the nodes that cannot reach a target that others reach, if there are any.
+#[must_use]
+pub fn failing_nodes(target: &TargetDelivery) -> Option<String> {
+    let nodes: Vec<String> = target.failing_node_ids.iter().map(|id| format!("node {id}")).collect();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "{} cannot reach target `{}`, although other nodes can, so some of its events wait: check the network and \
+             the section `[delivery]` of the configuration there, or run `bascule cluster drain`",
+            nodes.join(" and "),
+            target.target_id
+        )
+    })
 }
 
 /// Describes a certificate that expires soon, and the remedy.

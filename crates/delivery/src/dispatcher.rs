@@ -25,6 +25,7 @@ use bascule_model::ambient::{PortFuture, TaskKind};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::put::DeliveryLag;
+use bascule_routing::quotas::Store;
 use bascule_routing::steps::EventKey;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::control;
@@ -475,7 +476,9 @@ impl Dispatcher {
             group = %self.group, target_uid = %dead.target, sequence = dead.sequence.0, code = dead.code.as_str(),
             attempts = dead.attempts, "delivery failed permanently; writing a dead letter"
         );
-        let has_room = |bus, account| self.context.put.quotas().check_delivery(&state.lookup.0, bus, account).is_ok();
+        let has_room = |bus, account| {
+            self.context.put.quotas().check_delivery(&state.lookup.0, bus, account, Store::Queues).is_ok()
+        };
         let letter = build_dead_letter(&state.lookup.0, &dead, self.context.clock.wall(), &has_room);
         state.delivery_state.dead_letter(letter);
         let stored = || read::event(&*self.context.tables.view(self.group).ok()?, dead.sequence).ok()?;

@@ -7,7 +7,8 @@ use parking_lot::Mutex;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::ports::query::LastAttempts;
-use bascule_targets::outcome::AttemptOutcome;
+use bascule_targets::code::DeadLetterCode;
+use bascule_targets::outcome::{AttemptOutcome, EventText};
 use bascule_view::View;
 
 /// One entry per target, in memory only.
@@ -35,20 +36,25 @@ impl AttemptTracker {
             }
             AttemptOutcome::Failed { code, message, .. }
             | AttemptOutcome::Unreachable { code, message, .. }
-            | AttemptOutcome::Refused { code, message } => {
-                let error_code = code.as_str().to_owned();
-                let error_message = message.stored();
-                let mut targets = self.targets.lock();
-                let last = targets.entry(target).or_default();
-                (last.failed_ms, last.error_code, last.error_message) = (now.0, error_code, error_message);
+            | AttemptOutcome::Refused { code, message } => self.failed(target, *code, message, now),
+            // Otherwise an earlier error would pass for the cause. Another region reads this, so it names no key.
+            AttemptOutcome::NoKey { .. } => {
+                let message = EventText::from("an encryption key is unavailable".to_owned());
+                self.failed(target, DeadLetterCode::InternalError, &message, now);
             }
             // The target was not called.
             AttemptOutcome::Postponed { .. }
             | AttemptOutcome::Forbidden { .. }
             | AttemptOutcome::Cancelled
-            | AttemptOutcome::Undecryptable
-            | AttemptOutcome::NoKey { .. } => {}
+            | AttemptOutcome::Undecryptable => {}
         }
+    }
+
+    fn failed(&self, target: Uid, code: DeadLetterCode, message: &EventText, now: Millis) {
+        let (error_code, error_message) = (code.as_str().to_owned(), message.stored());
+        let mut targets = self.targets.lock();
+        let last = targets.entry(target).or_default();
+        (last.failed_ms, last.error_code, last.error_message) = (now.0, error_code, error_message);
     }
 
     pub fn get(&self, target: Uid) -> Option<LastAttempts> {

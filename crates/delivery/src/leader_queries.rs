@@ -177,6 +177,11 @@ impl LeaderQueries for LocalQueries {
         })
     }
 
+    fn unreachable_groups(&self) -> Vec<GroupId> {
+        // It answers only for the groups that this node leads.
+        Vec::new()
+    }
+
     fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()> {
         Box::pin(async move {
             let waiter = self.0.leadership.queue(queue);

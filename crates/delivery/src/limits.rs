@@ -66,6 +66,8 @@ pub const REFS_AGE_CHECK_MS: u64 = 10_000;
 pub const NEWEST_LIMIT_DELIVERIES: usize = 128;
 /// The time between two searches for them, unless they are delivered sooner.
 pub const NEWEST_INTERVAL_MS: u64 = 250;
+/// The same for the newest retries, of which only a few start each second while they fail.
+pub const NEWEST_RETRIES_INTERVAL_MS: u64 = 1_000;
 /// Maximum rows that one such search reads.
 pub const NEWEST_SEARCH_LIMIT_ROWS: usize = 4_096;
 /// Events per read. Small, because each row includes the payload.

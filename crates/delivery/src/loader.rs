@@ -1,5 +1,7 @@
 //! Loads pending events and references from a group's rows, or straight from apply, into its delivery state.
 
+use std::collections::BTreeMap;
+
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_statemachine::codec::shard::{DetachReason, RefRow};
@@ -8,7 +10,7 @@ use bascule_statemachine::shard::{self, read};
 use bascule_statemachine::table_ids::Table;
 use bascule_targets::code::DeadLetterCode;
 
-use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead};
+use crate::delivery_state::{GroupDeliveryState, LaneTarget, ReferenceRead, ScanKind};
 use crate::limits::{
     EVENTS_CHUNK_ROWS, FOLLOWER_WAIT_LIMIT_MS, NEWEST_LIMIT_DELIVERIES, NEWEST_SEARCH_LIMIT_ROWS, REFS_CHUNK_ROWS,
 };
@@ -254,7 +256,7 @@ pub(crate) fn age_start(accepted: Millis, head_since: Millis) -> Millis {
     head_since.clamp(accepted, accepted.plus(FOLLOWER_WAIT_LIMIT_MS))
 }
 
-/// Loads a lane's newest references that have had no attempt. What it leaves out is left to the scan.
+/// Loads a lane's newest references of one kind that are due. What it leaves out is left to the scan.
 fn newest(
     rows: &dyn Read,
     lookup: &dyn Lookup,
@@ -263,33 +265,34 @@ fn newest(
     now: Millis,
 ) -> Result<LoadProgress, Error> {
     let chosen = find_newest(rows, delivery_state, request, now)?;
-    // Being due only now, they stay behind the older events unless it is their turn.
-    let untried = |sequence, accepted| PendingDelivery { sequence, accepted, attempts: 0, due: now, refused: false };
-    let is_wanted = |it: &u64| delivery_state.is_wanted(request, &untried(Sequence(*it), now), now);
-    let wanted: Vec<u64> = chosen.iter().rev().copied().filter(is_wanted).collect();
+    let is_wanted = |it: &&PendingDelivery| delivery_state.is_wanted(request, it, now);
+    let wanted: BTreeMap<u64, _> = chosen.iter().filter(is_wanted).map(|it| (it.sequence.0, *it)).collect();
     let mut pending = Vec::new();
-    read::events(rows, &wanted, |sequence, event| {
-        if event.stamped_at() <= lookup.index() {
-            pending.push(untried(sequence, event.accepted));
+    read::events(rows, &wanted.keys().copied().collect::<Vec<_>>(), |sequence, event| {
+        if let Some(reference) = wanted.get(&sequence.0).filter(|_| event.stamped_at() <= lookup.index()) {
+            // Being due only now, they stay behind the older events unless it is their turn.
+            let accepted = age_start(event.accepted, reference.accepted);
+            pending.push(PendingDelivery { accepted, due: now, ..*reference });
         }
     })?;
-    for it in &mut pending {
-        let head_since_ms = read::reference(rows, request.target, it.sequence)?.map_or(0, |row| row.head_since_ms());
-        it.accepted = age_start(it.accepted, Millis(head_since_ms));
-    }
-    delivery_state.newest(request.target, &chosen, &pending, now);
+    let chosen: Vec<u64> = chosen.iter().map(|it| it.sequence.0).collect();
+    delivery_state.newest(request, &chosen, &pending, now);
     Ok(LoadProgress::End)
 }
 
-/// Returns their sequence numbers, newest first. Rows can only be read forwards, so it steps back in ranges. These grow
-/// while they hold the events of other targets, and shrink once one has too many references for one read.
+/// Returns them newest first. Rows can only be read forwards, so it steps back in ranges. These grow while they hold the
+/// events of other targets, and shrink once one has too many references for one read.
 fn find_newest(
     rows: &dyn Read,
     delivery_state: &GroupDeliveryState,
-    ReferenceRead { target, from, .. }: ReferenceRead,
+    ReferenceRead { target, from, kind, .. }: ReferenceRead,
     now: Millis,
-) -> Result<Vec<u64>, Error> {
-    let (mut end, mut span, mut may_grow) = (read::meta(rows)?.next_sequence, REFS_CHUNK_ROWS as u64, true);
+) -> Result<Vec<PendingDelivery>, Error> {
+    let mut end = match kind {
+        ScanKind::Untried => read::meta(rows)?.next_sequence,
+        ScanKind::Retries => delivery_state.last_stored_retry(target).map_or(0, |last| last.0 + 1),
+    };
+    let (mut span, mut may_grow) = (REFS_CHUNK_ROWS as u64, true);
     let (mut chosen, mut rows_read) = (Vec::new(), 0);
     while end > from.0 && chosen.len() < NEWEST_LIMIT_DELIVERIES && rows_read < NEWEST_SEARCH_LIMIT_ROWS {
         let start = end.saturating_sub(span).max(from.0);
@@ -299,10 +302,13 @@ fn find_newest(
             (span, may_grow) = ((end - start) / 2, false);
             continue;
         }
-        for (sequence, row) in found.into_iter().rev() {
-            let is_due = row.attempts == 0 && row.due_ms <= now.0;
-            if sequence.0 < end && is_due && !delivery_state.has_started(target, sequence) {
-                chosen.push(sequence.0);
+        for (sequence, row) in found.into_iter().rev().filter(|(sequence, _)| sequence.0 < end) {
+            let is_of_kind = match kind {
+                ScanKind::Untried => row.attempts == 0 && !delivery_state.has_started(target, sequence),
+                ScanKind::Retries => row.attempts > 0,
+            };
+            if is_of_kind && row.due_ms <= now.0 {
+                chosen.push(pending_of(delivery_state, (target, sequence), &row, now));
             }
         }
         (end, span) = (start, if may_grow { span.saturating_mul(2) } else { span });

@@ -208,7 +208,10 @@ pub struct LanePacer {
     catching_up: Millis,
     breaker: Breaker,
     budget: RetryBudget,
+    /// The turns of the first attempts.
     overtaking: Overtaking,
+    /// The turns of the retries.
+    retry_overtaking: Overtaking,
     /// No attempt starts before this time, because the target asked for a pause.
     quiet_until: Millis,
     /// No attempt starts before this time, because a rate limit shared with other lanes is exhausted.
@@ -233,6 +236,7 @@ impl LanePacer {
             catching_up: Millis(0),
             budget: RetryBudget::NEW,
             overtaking: Overtaking::default(),
+            retry_overtaking: Overtaking::default(),
             hold_retries_until: Millis(0),
             quiet_until: Millis(0),
             hold_until: Millis(0),
@@ -355,6 +359,12 @@ impl LanePacer {
         self.overtaking.is_on()
     }
 
+    /// The same among the retries.
+    #[must_use]
+    pub const fn are_retries_overtaking(&self) -> bool {
+        self.retry_overtaking.is_on()
+    }
+
     /// Whether the target takes events, and has not requested a pause.
     #[must_use]
     pub fn is_flowing(&self, now: Millis) -> bool {
@@ -372,6 +382,7 @@ impl LanePacer {
         self.breaker.checked(is_down, now);
         if self.breaker.is_open() {
             self.overtaking.stop();
+            self.retry_overtaking.stop();
         }
     }
 
@@ -388,13 +399,13 @@ impl LanePacer {
             return None;
         }
         let in_order = *self.choose(now)?;
-        let may_overtake = in_order.attempts == 0 && self.overtaking.is_turn_of_newest();
-        let newest = if may_overtake { self.waiting.newest_untried(now) } else { None };
+        let is_retry = in_order.attempts > 0;
+        let turns = if is_retry { &mut self.retry_overtaking } else { &mut self.overtaking };
+        let newest = if turns.is_turn_of_newest() { self.waiting.newest_due(is_retry, now) } else { None };
         let mut pending = self.waiting.take(newest.unwrap_or(in_order.sequence))?;
-        if pending.attempts > 0 {
-            self.budget.started(now);
-        } else {
-            self.overtaking.started(pending.sequence, pending.sequence != in_order.sequence);
+        turns.started(pending.sequence, pending.sequence != in_order.sequence);
+        if is_retry {
+            self.budget.started(pending.attempts, self.open_limit(), now);
         }
         pending.attempts = pending.attempts.saturating_add(1);
         pending.refused = false;
@@ -429,6 +440,7 @@ impl LanePacer {
         let is_answered = matches!(report, AttemptReport::Delivered | AttemptReport::Refused);
         if is_retry {
             self.budget.ended();
+            self.retry_overtaking.ended(sequence, is_answered);
         } else {
             self.overtaking.ended(sequence, is_answered);
         }
@@ -528,7 +540,8 @@ impl LanePacer {
     /// Returns the next retry, and when it may start.
     fn next_retry(&self, now: Millis) -> Option<(&PendingDelivery, Millis)> {
         let retry = self.waiting.next_retry(now)?;
-        Some((retry, retry.due.max(self.budget.allows_at(self.open_limit())?).max(self.hold_retries_until)))
+        let allowed = self.budget.allows_at(retry.attempts, self.open_limit())?;
+        Some((retry, retry.due.max(allowed).max(self.hold_retries_until)))
     }
 
     /// Picks the delivery to start now. A probe is a first attempt if there is one, as that is likelier to succeed.
@@ -554,6 +567,10 @@ impl LanePacer {
             if is_first && is_costly && !self.breaker.is_open() {
                 self.overtaking.failed();
             }
+        }
+        // Any failed retry is costly, because only a few may start each second.
+        if !is_first && !self.breaker.is_open() {
+            self.retry_overtaking.failed();
         }
         if !is_first {
             let rate_ms = self.limits.rate_per_s.map_or(0, |rate| LANES_PER_RATE * 1_000 / u64::from(rate.max(1)));

@@ -5,6 +5,7 @@
 //! Never: depending on a feature, or serving an operation itself.
 
 pub mod data_keys;
+pub mod discards;
 pub mod in_use;
 pub mod key_lookup;
 mod limits;

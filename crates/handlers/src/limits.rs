@@ -11,3 +11,6 @@ pub const MESSAGE_ATTRIBUTES_LIMIT_COUNT: usize = 10;
 
 /// Length of the name or type of a message attribute.
 pub const MESSAGE_ATTRIBUTE_NAME_LIMIT_BYTES: usize = 256;
+
+/// How long a change waits for the count of what it discards.
+pub const DISCARDS_COUNT_LIMIT_MS: u64 = 2_000;

@@ -33,7 +33,7 @@ pub use entrances::INTERNAL_LISTENER;
 pub use facts::clean;
 pub use operations::is_data;
 pub(crate) use outcome::Failure;
-pub use outcome::error_code;
+pub use outcome::{DISCARDS_DATA, error_code};
 pub use parameters::HIDDEN;
 pub use parameters::note_parameters;
 pub use proposer::RecordingProposer;

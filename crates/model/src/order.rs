@@ -1,5 +1,6 @@
 //! Ordering keys, and the tokens and ids that have the same form.
 
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use sha2::{Digest, Sha256};
 
 /// The longest ordering key, client token, message group or deduplication id.
@@ -43,6 +44,15 @@ pub fn check_key(text: &str) -> Result<(), String> {
     Err(format!("it must have 1 to {KEY_LIMIT_CHARS} printable ASCII characters without spaces, but {found}"))
 }
 
+/// Gives a text from an event the form of a key, which headers and message groups need. Spaces, control characters and
+/// all but ASCII are percent-encoded, and a result that is too long is replaced by its SHA-256. An empty text is no key.
+#[must_use]
+pub fn key_of_text(text: &str) -> Option<String> {
+    const ENCODED: &AsciiSet = &CONTROLS.add(b' ');
+    let key: String = utf8_percent_encode(text, ENCODED).flat_map(str::chars).take(KEY_LIMIT_CHARS + 1).collect();
+    (!key.is_empty()).then(|| if key.len() > KEY_LIMIT_CHARS { content_id(text.as_bytes()) } else { key })
+}
+
 /// Returns the deduplication id that SQS derives from a body.
 #[must_use]
 pub fn content_id(body: &[u8]) -> String {
@@ -52,6 +62,22 @@ pub fn content_id(body: &[u8]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn any_text_becomes_a_valid_key_and_a_valid_key_stays() {
+        let (longest, long, wide) = ("k".repeat(128), "k".repeat(129), "ü".repeat(30));
+        for (text, expected) in [
+            ("order-17%", "order-17%".to_owned()),
+            (&longest, longest.clone()),
+            ("Müller", "M%C3%BCller".to_owned()),
+            ("New York\r\n\x7f", "New%20York%0D%0A%7F".to_owned()),
+            (&long, content_id(long.as_bytes())),
+            (&wide, content_id(wide.as_bytes())),
+        ] {
+            assert_eq!((check_key(&expected), key_of_text(text)), (Ok(()), Some(expected)));
+        }
+        assert_eq!(key_of_text(""), None);
+    }
 
     #[test]
     fn a_bad_key_is_described_without_being_quoted() {

@@ -298,6 +298,13 @@ impl Target {
     }
 }
 
+/// Whether a target's waiting events follow it when the account `by` gives it another ARN. A guest gets none of those
+/// that wait for another account's target. `before` is the account that put it last, and `owner` that of the bus.
+#[must_use]
+pub fn may_redirect<Account: PartialEq>(owner: &Account, before: Option<&Account>, by: Option<&Account>) -> bool {
+    by.is_none_or(|by| by == owner) || by == before
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

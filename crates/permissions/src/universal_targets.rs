@@ -10,6 +10,7 @@ use bascule_model::arn::Scope;
 use bascule_model::cause::Cause;
 use bascule_model::fault::Fault;
 use bascule_model::name::BusName;
+use bascule_model::order::check_key;
 use bascule_model::schedule::UNIVERSAL_ACTIONS;
 
 /// The longest subject that SNS takes.
@@ -40,8 +41,16 @@ impl Members<'_> {
         self.0.retain(|key, value| key != name || value.get() != r#""<aws.scheduler.execution-id>""#);
     }
 
-    fn message_group(&mut self) -> Option<SqsParameters> {
+    /// Takes the deduplication id, which each run reads from the input. Returns whether the schedule chose its own.
+    fn deduplication_id(&mut self) -> Result<bool, Fault> {
         self.skip_execution_id("MessageDeduplicationId");
+        let Some(json) = self.0.remove("MessageDeduplicationId") else { return Ok(false) };
+        let id = serde_json::from_str::<String>(json.get()).map_err(|_| "it must be a string".to_owned());
+        id.and_then(|id| check_key(&id)).map_err(|why| invalid(format!("`MessageDeduplicationId`: {why}")))?;
+        Ok(true)
+    }
+
+    fn message_group(&mut self) -> Option<SqsParameters> {
         self.take("MessageGroupId").map(|message_group_id| SqsParameters { message_group_id })
     }
 
@@ -98,6 +107,8 @@ pub struct Translated {
     pub attributes: BTreeMap<String, MessageAttribute>,
     /// The further members of a message for a topic, by name.
     pub topic_members: Vec<(&'static str, String)>,
+    /// Whether its message has a deduplication id other than the id of the run.
+    pub has_deduplication_id: bool,
 }
 
 /// Returns the ordinary target for a universal one, or `None` if `given` is ordinary. Names are those of `scope`.
@@ -114,8 +125,9 @@ pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Transla
     let members = serde_json::from_str(&given.input)
         .map_err(|_| invalid("it must be a JSON object".to_owned()).because(Cause::NotJson))?;
     let (mut members, mut target) = (Members(members), given.clone());
-    let attributes =
-        if matches!(action, "sqs:sendMessage" | "sns:publish") { members.attributes()? } else { BTreeMap::new() };
+    let is_message = matches!(action, "sqs:sendMessage" | "sns:publish");
+    let attributes = if is_message { members.attributes()? } else { BTreeMap::new() };
+    let has_deduplication_id = is_message && members.deduplication_id()?;
     let topic_members = if action == "sns:publish" { members.topic_members()? } else { Vec::new() };
     let arn = |service: &str, kind: &str, name: String| match name.starts_with("arn:") {
         true => name,
@@ -152,7 +164,10 @@ pub fn translate(given: &ScheduleTarget, scope: &Scope) -> Result<Option<Transla
         }
     };
     members.finish()?;
-    Ok(Some(Translated { target, attributes, topic_members }))
+    if has_deduplication_id && !target.arn.ends_with(".fifo") {
+        return Err(invalid("only a FIFO queue or topic takes a `MessageDeduplicationId`".to_owned()));
+    }
+    Ok(Some(Translated { target, attributes, topic_members, has_deduplication_id }))
 }
 
 /// A URL whose host is not AWS's names a queue of this region.
@@ -219,6 +234,10 @@ mod tests {
             ("sns:publish", r#"{"TopicArn":"t","Message":"m","MessageAttributes":{"a":"b"}}"#, "must map each name"),
             ("lambda:invoke", r#"{"FunctionName":"f","MessageAttributes":{}}"#, "member `MessageAttributes`"),
             ("sns:publish", r#"{"Message":"hi"}"#, "needs the member `TopicArn`"),
+            ("sns:publish", r#"{"TopicArn":"t.fifo","Message":"m","MessageDeduplicationId":"o-17"}"#, "t.fifo m"),
+            ("sns:publish", r#"{"TopicArn":"t.fifo","Message":"m","MessageDeduplicationId":17}"#, "be a string"),
+            ("sns:publish", r#"{"TopicArn":"t.fifo","Message":"m","MessageDeduplicationId":"a b"}"#, "U+0020"),
+            ("sns:publish", r#"{"TopicArn":"t","Message":"m","MessageDeduplicationId":"o-17"}"#, "only a FIFO"),
             ("sns:publish", "hi", "a JSON object"),
             ("lambda:invoke", r#"{"FunctionName":"f","InvocationType":"DryRun"}"#, "does not wait"),
             ("ec2:stopInstances", "{}", "the only universal targets"),

@@ -170,7 +170,7 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
         (StepResource::Queue(it), StepAction::Delete) => warnings = call.delete_queue(it).await?,
         (StepResource::Queue(it), StepAction::Create) => call.create_queue(it).await?,
         (StepResource::Queue(it), StepAction::Update) if step.changes.iter().any(|field| field != POLICY) => {
-            call.update_queue(it, &step.changes).await?;
+            warnings = call.update_queue(it, &step.changes).await?;
         }
         (StepResource::Bus(it), StepAction::Create) => warnings = call.create_bus(it).await?,
         (StepResource::Bus(it), StepAction::Update) => {
@@ -200,7 +200,9 @@ async fn execute_resource(step: &ApplyStep, mode: ApplyMode, client: &ApiClient)
             let found = client.read(request).await?.rule;
             retag(required_field(found, "DescribeRule", "rule")?.arn, wanted, mode, client).await?;
         }
-        (StepResource::Target(bus, rule, it), StepAction::Delete) => call.remove_target(bus, rule, it).await?,
+        (StepResource::Target(bus, rule, it), StepAction::Delete) => {
+            warnings = call.remove_target(bus, rule, it).await?
+        }
         (StepResource::Target(bus, rule, it), _) => warnings = call.put_target(bus, rule, it).await?,
         _ => {}
     }
@@ -284,7 +286,7 @@ impl StepCall<'_> {
         stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
     }
 
-    async fn update_queue(self, it: &QueueDocument, changes: &[String]) -> Result<(), Error> {
+    async fn update_queue(self, it: &QueueDocument, changes: &[String]) -> Result<Vec<Warning>, Error> {
         let changed = |field: &str| changes.iter().any(|it| it == field);
         let request = UpdateQueueRequest {
             queue_name: it.name.clone(),
@@ -310,8 +312,10 @@ impl StepCall<'_> {
             validate_only: self.validate_only,
             ..UpdateQueueRequest::default()
         };
-        let stored = self.client.write(request).await?.queue;
-        stored.filter(|_| !self.validate_only).map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))
+        let response = self.client.write(request).await?;
+        let stored = response.queue.filter(|_| !self.validate_only);
+        stored.map_or(Ok(()), |stored| check_stored(it, &current::queue(stored)))?;
+        Ok(response.warnings)
     }
 
     async fn delete_queue(self, it: &QueueDocument) -> Result<Vec<Warning>, Error> {
@@ -397,7 +401,7 @@ impl StepCall<'_> {
         Ok(response.warnings)
     }
 
-    async fn remove_target(self, bus: &str, rule: &str, it: &Target) -> Result<(), Error> {
+    async fn remove_target(self, bus: &str, rule: &str, it: &Target) -> Result<Vec<Warning>, Error> {
         let request = RemoveTargetsRequest {
             rule: rule.to_owned(),
             event_bus_name: bus.to_owned(),
@@ -406,7 +410,9 @@ impl StepCall<'_> {
             request_id: self.request_id,
             validate_only: self.validate_only,
         };
-        check_entries(self.client.write(request).await?.failed_entries)
+        let response = self.client.write(request).await?;
+        check_entries(response.failed_entries)?;
+        Ok(response.warnings)
     }
 
     async fn delete_rule(self, bus: &str, it: &RuleDocument) -> Result<(), Error> {

@@ -94,7 +94,7 @@ pub struct NodeStatus {
     pub reachable: bool,
     /// Milliseconds since the last heartbeat, or `None` if there was none.
     pub silent_ms: Option<u64>,
-    /// Milliseconds by which its clock is ahead of the reporting node's, if known.
+    /// Milliseconds by which its clock is ahead of the voters' median, or else of the reporting node's, if known.
     pub clock_ahead_ms: Option<i64>,
     /// The last reported build, or empty if unknown.
     pub build: String,

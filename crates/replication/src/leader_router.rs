@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 
 use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
@@ -22,6 +23,7 @@ use bascule_statemachine::shard::archive_read::{ArchivePage, ArchiveQuery};
 use bascule_statemachine::shard::reply::{LeasedMessage, SettleResult};
 
 use crate::groups::Groups;
+use crate::leader_reach::LeaderReach;
 use crate::limits::{HINT_LIMIT_MS, LEADER_POLL_MS, QUERY_LEADER_WAIT_LIMIT_MS, QUERY_LIMIT_MS};
 
 /// Dispatches a query to the local handler.
@@ -57,13 +59,14 @@ pub(crate) async fn answer(
 pub struct LeaderRouter {
     query_handler: Arc<dyn LeaderQueries>,
     groups: Arc<Groups>,
+    reach: Mutex<LeaderReach>,
 }
 
 impl LeaderRouter {
     /// Wraps this node's local query handler.
     #[must_use]
     pub fn new(query_handler: Arc<dyn LeaderQueries>, groups: Arc<Groups>) -> Arc<Self> {
-        Arc::new(Self { query_handler, groups })
+        Arc::new(Self { query_handler, groups, reach: Mutex::default() })
     }
 
     /// Returns the group's leader if it is another node.
@@ -119,8 +122,9 @@ impl LeaderRouter {
             .into_iter()
             .map(|leader| async move {
                 let call = self.groups.peers().ask(leader, query);
-                let answer = tokio::time::timeout(limit, call).await.ok()?.ok()?;
-                match answer {
+                let answer = tokio::time::timeout(limit, call).await.ok().and_then(Result::ok);
+                self.reach.lock().asked(leader, answer.is_some(), self.groups.boot());
+                match answer? {
                     Ok(QueryResponse::Groups(groups)) => Some(groups),
                     _ => None,
                 }
@@ -138,8 +142,11 @@ impl LeaderRouter {
             .leaders()
             .into_iter()
             .map(|leader| async move {
-                let call = self.groups.peers().ask(leader, query);
-                let Ok(answer) = tokio::time::timeout(limit, call).await.ok()? else {
+                let is_silent = self.reach.lock().is_silent(leader, self.groups.boot());
+                let call =
+                    async { tokio::time::timeout(limit, self.groups.peers().ask(leader, query)).await.ok()?.ok() };
+                let answer = if is_silent { None } else { call.await };
+                let Some(answer) = answer else {
                     tokio::time::sleep(Duration::from_millis(HINT_LIMIT_MS)).await;
                     return Some(());
                 };
@@ -269,6 +276,12 @@ impl LeaderQueries for LeaderRouter {
             groups.extend(self.query_all_leaders(ForwardedQuery::Hinted { queue }, HINT_LIMIT_MS).await);
             groups
         })
+    }
+
+    fn unreachable_groups(&self) -> Vec<GroupId> {
+        let leaders: Vec<_> =
+            self.groups.shard_ids().into_iter().map(|id| (id, self.groups.shard_leader(id))).collect();
+        self.reach.lock().unreachable(&leaders, self.groups.boot())
     }
 
     fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()> {

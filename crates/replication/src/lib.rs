@@ -14,6 +14,7 @@ pub mod encode;
 mod entry_records;
 pub mod group;
 pub mod groups;
+mod leader_reach;
 pub mod leader_router;
 mod leases;
 pub mod limits;

@@ -119,6 +119,11 @@ pub const QUERY_LIMIT_MS: u64 = 5_000;
 pub const QUERY_LEADER_WAIT_LIMIT_MS: u64 = 700;
 /// Timeout for asking a peer which of its groups have visible messages.
 pub const HINT_LIMIT_MS: u64 = 500;
+/// For this long, a peer that did not answer that question counts as silent, unless it answers another.
+pub const UNANSWERED_KEPT_MS: u64 = 3_000;
+/// After a group's leader has been unknown or silent for this long, empty receives and idle subscriptions fail, so that
+/// their clients move to another node. With default settings, an election takes less.
+pub const UNREACHABLE_AFTER_MS: u64 = 5_000;
 /// Interval between node heartbeats.
 pub const HEARTBEAT_INTERVAL_MS: u64 = 1_000;
 /// Timeout for a heartbeat. A slower one would also be useless as a clock reading.

@@ -12,7 +12,7 @@ use bascule_statemachine::{control, shard};
 
 use crate::clocks::ClockReading;
 use crate::limits::PEER_INFO_TTL_MS;
-use crate::timestamp::{TimeReference, Timestamper};
+use crate::timestamp::{Pace, TimeReference, Timestamper};
 
 /// The time sources shared by a node's groups.
 pub(crate) struct TimeSources {
@@ -85,7 +85,8 @@ pub(crate) struct GroupTime {
 
 impl GroupTime {
     pub(crate) fn new(group: GroupId, times: Arc<TimeSources>) -> Arc<Self> {
-        let stamper = Timestamper::after(times.last(group), times.now().1);
+        let pace = if group == GroupId::CONTROL { Pace::Half } else { Pace::NearlyFull };
+        let stamper = Timestamper::after(times.last(group), times.now().1).with_pace(pace);
         Arc::new(Self { group, times, stamper: Mutex::new((0, stamper)) })
     }
 

@@ -2,8 +2,8 @@
 //!
 //! Group time is the wall clock, clamped to within two seconds of the cluster median. If there is no median, group time
 //! can run at most two seconds ahead of the boot clock per term. This limits the effect of a wrong clock on leases and
-//! retention. Group time never goes back or stops: while the clock is behind the last timestamp, it advances at half
-//! speed. After a clock is set back, a one-minute wait therefore takes two minutes.
+//! retention. Group time never goes back or stops: while the clock is behind the last timestamp, it advances more
+//! slowly, until the clock has caught up.
 
 use bascule_model::time::{BootMillis, Millis};
 
@@ -20,25 +20,43 @@ pub(crate) enum TimeReference {
     Unknown,
 }
 
+/// How fast group time advances while it is ahead of the clock, in sixteenths of real time.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) enum Pace {
+    /// The control group's time is compared with dates, so it must be right again soon.
+    #[default]
+    Half = 8,
+    /// A shard group's time measures timeouts, delays and backoffs, which must last about as long as asked.
+    NearlyFull = 15,
+}
+
 /// Generates one group's timestamps on this node.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Timestamper {
     /// The first timestamp of this leader's term, and the boot clock at that time.
     began: Option<(u64, Millis, BootMillis)>,
-    /// The last timestamp taken from a clock, and its boot time. Group time advances from there at half speed or
-    /// faster.
+    /// The last timestamp taken from a clock, and its boot time. Group time advances from there at `pace` or faster.
     last: (Millis, BootMillis),
+    pace: Pace,
 }
 
 impl Timestamper {
     /// Starts from the last stored timestamp.
     pub(crate) const fn after(last: Millis, boot: BootMillis) -> Self {
-        Self { began: None, last: (last, boot) }
+        Self { began: None, last: (last, boot), pace: Pace::Half }
+    }
+
+    pub(crate) const fn with_pace(self, pace: Pace) -> Self {
+        Self { pace, ..self }
+    }
+
+    fn least(&self, boot: BootMillis) -> Millis {
+        self.last.0.plus(boot.since(self.last.1).saturating_mul(self.pace as u64) / 16)
     }
 
     /// Returns the timestamp for the next entry of `term`.
     pub(crate) fn stamp(&mut self, term: u64, wall: Millis, boot: BootMillis, agreed: TimeReference) -> Millis {
-        let least = self.last.0.plus(boot.since(self.last.1) / 2);
+        let least = self.least(boot);
         let now = match (self.began, agreed) {
             // Always prefer the median, because the local clock can be changed during a term.
             (_, TimeReference::Median(median)) => {
@@ -69,7 +87,7 @@ impl Timestamper {
 
     /// Accounts for timestamps written by other leaders.
     pub(crate) fn observe(&mut self, last: Millis, boot: BootMillis) {
-        if last > self.last.0.plus(boot.since(self.last.1) / 2) {
+        if last > self.least(boot) {
             self.last = (last, boot);
         }
     }
@@ -122,6 +140,15 @@ mod tests {
         }
         stamper.observe(Millis(9_500_000), BootMillis(2_000));
         assert_eq!(stamper.stamp(3, Millis(9_100_000), BootMillis(2_000), TimeReference::Unknown), Millis(9_500_000));
+    }
+
+    #[test]
+    fn a_shards_timeouts_last_about_as_long_as_asked_after_a_clock_is_set_back() {
+        let hour_ms = 3_600_000;
+        let mut stamper = Timestamper::after(Millis(hour_ms), BootMillis(0)).with_pace(Pace::NearlyFull);
+        for (now, ahead_ms) in [(0, hour_ms), (16_000, hour_ms - 1_000), (16 * hour_ms, 0), (17 * hour_ms, 0)] {
+            assert_eq!(stamper.stamp(1, Millis(now), BootMillis(now), TimeReference::Alone), Millis(now + ahead_ms));
+        }
     }
 
     #[test]

@@ -5,6 +5,9 @@ use bascule_view::limits::STALENESS_LIMIT_MS;
 
 /// Maximum nesting depth of a detail, including the top-level object.
 pub const DETAIL_LIMIT_LEVELS: usize = 1_000;
+/// Maximum bytes of an event as JSON, and of the stored events of one call together. A log entry and an encrypted
+/// payload hold 2 MiB, and the rest is for match stamps, trace context and what a replay or a queue adds.
+pub const ENCODED_EVENT_LIMIT_BYTES: usize = 1_920 * 1_024;
 /// Maximum bytes that envelopes, match stamps and encryption add to one PutEvents call.
 pub const PUT_OVERHEAD_LIMIT_BYTES: usize = 512 * 1_024;
 /// Maximum bytes of events in one command of a transfer, unless one event is larger. Half of a log entry.

@@ -26,8 +26,7 @@ use bascule_view::View;
 
 use rate::Rate;
 
-/// Work within an account goes on until it stores this many times its limit, so that a full account can still deliver
-/// its backlog.
+/// Work within an account goes on until it stores this many times its limit.
 const OWN_WORK_FACTOR: u64 = 2;
 
 /// A limit that was reached.
@@ -75,6 +74,15 @@ impl Exceeded {
             Self::EventsPerSecond(..) => "EventsPerSecond",
         }
     }
+}
+
+/// Where a delivery stores its event.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Store {
+    /// On another bus.
+    Buses,
+    /// In a queue.
+    Queues,
 }
 
 /// What one account uses in the whole cluster.
@@ -136,6 +144,8 @@ struct State {
     /// The bytes accepted before the running measurement began.
     added_earlier: BTreeMap<Owner, u64>,
     rates: BTreeMap<AccountId, Rate>,
+    /// The least that the buses of an account have held since it went far above its limit.
+    least_bus_bytes: BTreeMap<AccountId, u64>,
 }
 
 impl State {
@@ -152,6 +162,28 @@ impl State {
             Some(share) if stored / factor >= share => Err(Exceeded::DiskShare(account)),
             share => Ok(quota > 0 || share.is_some()),
         }
+    }
+
+    /// Only deliveries reduce what an account's buses hold, so that amount must not stop them. However full the account
+    /// is, its queues may fill up to its limit, and its buses may grow by that much.
+    fn check_own_delivery(&mut self, view: &View, account: AccountId, to: Store) -> Result<(), Exceeded> {
+        let Err(exceeded) = self.check_account(view, account, OWN_WORK_FACTOR) else {
+            self.least_bus_bytes.remove(&account);
+            return Ok(());
+        };
+        let usage = self.usage.accounts.get(&account);
+        let [buses, queues, ..] = usage.map(|usage| usage.bytes).unwrap_or_default();
+        let quota = Some(view.quotas_of(account).stored_bytes).filter(|quota| *quota > 0);
+        let limit = quota.into_iter().chain(usage.and_then(|usage| usage.disk_share)).min().unwrap_or_default();
+        let used = match to {
+            Store::Queues => queues,
+            Store::Buses => {
+                let least = self.least_bus_bytes.entry(account).or_insert(buses);
+                *least = buses.min(*least);
+                buses - *least
+            }
+        };
+        if used < limit { Ok(()) } else { Err(exceeded) }
     }
 
     /// Returns whether the archive has a limit at which it refuses events.
@@ -225,7 +257,7 @@ impl QuotaGate {
         stored.map_err(|exceeded| self.counted(exceeded))
     }
 
-    /// Checks that an account has room for what it causes without a put: deliveries, replays, logs and scheduled rules.
+    /// Checks that an account has room for what it causes without a put: replays, logs and scheduled rules.
     ///
     /// # Errors
     /// Fails with the limit that it has reached.
@@ -236,10 +268,15 @@ impl QuotaGate {
     /// Checks a delivery from a bus to a bus or queue of `account`.
     ///
     /// # Errors
-    /// Fails like [`Self::check_own_work`].
-    pub fn check_delivery(&self, view: &View, from_bus: Uid, account: AccountId) -> Result<(), Exceeded> {
+    /// Fails with the limit that the account has reached.
+    pub fn check_delivery(&self, view: &View, from_bus: Uid, account: AccountId, to: Store) -> Result<(), Exceeded> {
         let is_own = view.bus_by_uid(from_bus).is_some_and(|bus| bus.account == account);
-        self.state.lock().check_account(view, account, if is_own { OWN_WORK_FACTOR } else { 1 }).map(drop)
+        let mut state = self.state.lock();
+        if is_own {
+            state.check_own_delivery(view, account, to)
+        } else {
+            state.check_account(view, account, 1).map(drop)
+        }
     }
 
     /// Counts events against the rate of the account that sends them.

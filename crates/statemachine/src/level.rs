@@ -26,7 +26,7 @@ use crate::codec::control::Kind;
 use crate::ports::propose::ControlChange;
 
 /// The highest level that this build supports. It also supports all lower levels, for rolling upgrades.
-pub const HIGHEST: u32 = 3;
+pub const HIGHEST: u32 = 4;
 
 /// The highest level of any released build. Nothing can be added to this level or a lower one.
 pub const RELEASED: u32 = 3;
@@ -52,6 +52,8 @@ pub enum Feature {
     AuditCopies,
     /// Audit records in Raft entries, the audit bus, and the audit settings of a bus.
     AuditRecords,
+    /// A target keeps its uid, and so its waiting events, when its ARN changes.
+    BacklogFollowsTarget,
     /// Backups.
     Backups,
     /// The `Amazon…` built-in policies.
@@ -72,10 +74,14 @@ pub enum Feature {
     DeadLetterQueueRedrive,
     /// A bus keeps any number of dead letters and quarantined events.
     DeadLettersUnlimited,
+    /// Deliveries to a FIFO queue are deduplicated by their content if the queue asks for that, or by a schedule's id.
+    DeliveryDeduplication,
     /// The delivery log of a bus, log deliveries and log policies.
     DeliveryLog,
     /// The checks that release 0.3.0 did not make: of every entrance, of redirected events, and of whom a target acts for.
     DenyEverywhere,
+    /// The ordered targets of a bus that have the same destination keep one order.
+    DestinationOrder,
     /// Messages that are sent directly to a queue.
     DirectSends,
     /// Elections during a leader's lease. An older build that won one would not wait for the end of that lease.
@@ -92,6 +98,8 @@ pub enum Feature {
     ExtendedCron,
     /// Security findings, and the targets that respond to them.
     Findings,
+    /// A bus takes client tokens also from the events that come from other buses, regions and schedules.
+    ForwardedTokens,
     /// The table of generic resources, which also takes over API destinations.
     GenericResources,
     /// Which values of a target's retry policy its request gave.
@@ -120,12 +128,16 @@ pub enum Feature {
     OidcProviders,
     /// The tags and thumbprints of OIDC providers.
     OidcSettings,
+    /// The receipt of an earlier receive deletes a message of a standard queue.
+    OlderReceipts,
     /// Apply accepts any form of target ARN, and leaves the check of its kind to the proposer.
     OpenTargetArns,
     /// Ordering keys, client tokens, the attempts of puts, and FIFO queues.
     Ordering,
     /// Targets in AWS, and a target's settings for its calls.
     OutsideTargets,
+    /// A CloudEvent's `partitionkey` is its ordering key whatever characters it has.
+    PartitionKeysOfAnyText,
     /// Partners, their event sources, and the buses of those.
     Partners,
     /// Searches of the history with a pattern.
@@ -268,6 +280,9 @@ impl Feature {
             Self::ScheduledBackups | Self::SharedBodies | Self::ShrinkBelowThree | Self::TargetRecovery => 3,
             Self::TargetRegionInProposer | Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
             Self::LargerReceives => 3,
+            // Not released.
+            Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
+            Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -124,7 +124,7 @@ pub enum Table {
     TransferLaneAges = 101,
     /// Shard: (both halves of the lane id, sender sequence, arrival id) → empty. An event that the lane may repeat.
     TransferArrivals = 102,
-    /// Shard: (uid of a target or queue, both halves of a key's MAC) → the key's first event or message.
+    /// Shard: (target, destination or queue, both halves of a key's MAC) → the key's first event or message.
     Chains = 110,
     /// Shard: (the same, sequence) → empty. An event or message that waits behind that one.
     ChainFollowers = 111,
@@ -132,11 +132,14 @@ pub enum Table {
     FifoHeads = 112,
     /// Shard: (period and part of an attempt's MAC, more of it, first position) → the events that the attempt stored.
     PutAttempts = 113,
+    /// Shard: (target uid, sequence) → empty. The first event of a key, while another target has an earlier one for the
+    /// same destination.
+    WaitingHeads = 114,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 61] = [
+    pub const ALL: [Self; 62] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -198,6 +201,7 @@ impl Table {
         Self::ChainFollowers,
         Self::FifoHeads,
         Self::PutAttempts,
+        Self::WaitingHeads,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -241,6 +245,7 @@ impl Table {
                 | Self::ChainFollowers
                 | Self::FifoHeads
                 | Self::PutAttempts
+                | Self::WaitingHeads
         )
     }
 }

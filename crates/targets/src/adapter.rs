@@ -140,6 +140,8 @@ pub struct Message {
     pub order: Option<KeyPosition>,
     /// What the universal target of a schedule gives a message for a queue or topic.
     pub attributes: Vec<MessageAttribute>,
+    /// The deduplication id that such a target gives a message for a FIFO queue or topic.
+    pub deduplication_id: Option<String>,
 }
 
 impl crate::batcher::Batched for Message {

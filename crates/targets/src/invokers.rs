@@ -1,10 +1,6 @@
 //! Passes each attempt to the invoker or the sink of its target.
 
-use std::collections::HashMap;
 use std::sync::Arc;
-
-use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use bascule_authz::target_authz::{AuthzInputs, acting_account};
 use bascule_model::target::{Route, Target};
@@ -12,10 +8,12 @@ use bascule_model::uid::Uid;
 use bascule_view::{Lane, View};
 
 use crate::adapter::{Adapters, Message};
+use crate::call_gate::{CallGates, Slot};
 use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, TargetKind, TargetObstacle, TargetPorts};
 use crate::outcome::{AttemptOutcome, DeliveryScope};
 use crate::sinks::Sinks;
+use crate::window::Bounds;
 use crate::{authorization, kinds};
 
 /// A node's invokers and sinks, for every kind of target.
@@ -27,8 +25,7 @@ pub struct Invokers {
     forwarder: Arc<dyn Invoker>,
     responder: Arc<dyn Invoker>,
     recorder: Option<Arc<dyn Invoker>>,
-    /// The call slots of the targets that have an invoker and a limit of their own, by target and limit.
-    slots: Mutex<HashMap<(Uid, u32), Arc<Semaphore>>>,
+    gates: CallGates,
 }
 
 impl Invokers {
@@ -49,7 +46,7 @@ impl Invokers {
             forwarder,
             responder,
             recorder,
-            slots: Mutex::default(),
+            gates: CallGates::new(Arc::clone(&ports.clock)),
         }
     }
 
@@ -60,9 +57,18 @@ impl Invokers {
         }
         let called = async {
             let (kind, invoker) = self.find(target)?;
-            let Some(invoker) = invoker else { return Box::pin(self.send(kind, target, invocation)).await };
-            let _slot = self.slot(target, &invocation).await?;
-            Ok(invoker.call(target, invocation).await)
+            let slot = match bounds(kind, target, invoker.is_some(), invocation.sequence.is_none()) {
+                Some(bounds) => Some(Box::pin(self.slot(target, bounds, &invocation)).await?),
+                None => None,
+            };
+            let outcome = match invoker {
+                Some(invoker) => invoker.call(target, invocation).await,
+                None => Box::pin(self.send(kind, target, invocation)).await?,
+            };
+            if let Some(slot) = slot {
+                slot.end(&outcome);
+            }
+            Ok(outcome)
         };
         called.await.unwrap_or_else(|outcome| outcome)
     }
@@ -95,7 +101,7 @@ impl Invokers {
         }
         self.forwarder.forget_deleted(view);
         self.sinks.close_unused(view);
-        self.slots.lock().retain(|_, slots| Arc::strong_count(slots) > 1);
+        self.gates.forget_idle();
     }
 
     /// Returns the target's kind, and its invoker unless an adapter serves it.
@@ -130,26 +136,33 @@ impl Invokers {
         let (trace, order) = (payload.trace(), payload.order());
         let trace_header = Some(payload.trace_header).filter(|header| !header.is_empty());
         let (body, attributes) = (payload.body, payload.attributes);
-        let message = Message { delivery, event, body, trace_header, trace, http: http.clone(), order, attributes };
+        let (http, deduplication_id) = (http.clone(), Some(payload.deduplication_id).filter(|id| !id.is_empty()));
+        let message = Message { delivery, event, body, trace_header, trace, http, order, attributes, deduplication_id };
         // Another attempt may make the call, so each message brings its own check.
         let (may_send, views) = (Arc::clone(may_send), Arc::clone(&self.ports.view_store));
         Ok(sink.send(message, Arc::new(move || may_send() && is_current(&view, &views.current(), uid))).await)
     }
 
-    /// Waits for a call slot, if the target limits its calls.
-    async fn slot(
-        &self,
-        target: &Target,
-        invocation: &Invocation<'_>,
-    ) -> Result<Option<OwnedSemaphorePermit>, AttemptOutcome> {
-        let Some(most) = target.calls.max_concurrent else { return Ok(None) };
-        let new = || Arc::new(Semaphore::new(most as usize));
-        let slots = Arc::clone(self.slots.lock().entry((invocation.target, most)).or_insert_with(new));
-        let slot = slots.acquire_owned().await.map_err(AttemptOutcome::internal)?;
+    /// Waits for room in the target's window.
+    async fn slot(&self, target: &Target, bounds: Bounds, invocation: &Invocation<'_>) -> Result<Slot, AttemptOutcome> {
+        let slot = self.gates.enter(invocation.target, &target.arn, bounds).await;
         let is_wanted = (invocation.may_send)()
             && is_current(&invocation.view, &self.ports.view_store.current(), invocation.target);
-        is_wanted.then_some(Some(slot)).ok_or_else(AttemptOutcome::interrupted)
+        is_wanted.then_some(slot).ok_or_else(AttemptOutcome::interrupted)
     }
+}
+
+/// Returns the bounds of a target's window, unless the attempt needs none. A forwarder's lane has its own window, and
+/// a test event must not wait behind a backlog. An adapter enforces the target's limit on calls itself.
+fn bounds(kind: &dyn TargetKind, target: &Target, has_invoker: bool, is_test: bool) -> Option<Bounds> {
+    let ceiling = target.calls.max_concurrent.filter(|_| has_invoker).map(|calls| calls as usize);
+    let is_outside = !kind.is_built_in() && !matches!(target.route, Route::Region | Route::Recorded);
+    if ceiling.is_none() && (is_test || !is_outside) {
+        return None;
+    }
+    let limits = kind.call_limits(target);
+    let timeout_ms = u64::try_from(limits.timeout.as_millis()).unwrap_or(u64::MAX);
+    Some(Bounds { batch: limits.batch_events, ceiling: ceiling.unwrap_or(usize::MAX), timeout_ms })
 }
 
 /// Whether the target, its pause, connection and permissions are still those of the view that allowed an attempt. The

@@ -26,6 +26,7 @@
 pub mod adapter;
 pub mod authorization;
 pub mod batcher;
+mod call_gate;
 pub mod code;
 pub mod forwarders;
 pub mod http;
@@ -46,3 +47,4 @@ pub mod route;
 pub mod service;
 mod sinks;
 pub mod tokens;
+mod window;

@@ -43,6 +43,10 @@ pub const QUOTED_URL_LIMIT_CHARS: usize = 128;
 pub const SINKS_LIMIT_COUNT: usize = 4_096;
 /// How long a sink without attempts stays open.
 pub const SINK_IDLE_LIMIT_MS: u64 = 60_000;
+/// How often an attempt that waits for room at its target looks whether hanging attempts have made some.
+pub const WINDOW_CHECK_MS: u64 = 250;
+/// How long a node remembers how many calls a target takes, once it has none.
+pub const WINDOW_IDLE_LIMIT_MS: u64 = 60_000;
 /// How often a sink that is in use checks that the key of its connection still works.
 pub const SINK_SECRETS_CHECK_MS: u64 = 1_000;
 /// How long the events of a forwarder wait while there is no link to its region.

@@ -1,6 +1,6 @@
 //! Takes the message group or the partition key of a target from an event.
 
-use bascule_model::order::KeyPosition;
+use bascule_model::order::{KeyPosition, key_of_text};
 use bascule_model::target::{HttpParameters, KindSettings, Route, Target};
 use bascule_view::transform;
 
@@ -15,7 +15,7 @@ const EVENT_ID: &str = "$.id";
 /// ordering key, or else its id.
 ///
 /// # Errors
-/// Refuses the delivery if the event has no value at the setting's path, or an empty or too long one.
+/// Refuses the delivery if the event has no value at the setting's path, or one that the target cannot take.
 pub fn of(target: &Target, event: &[u8], order: Option<&KeyPosition>) -> Result<Option<String>, AttemptOutcome> {
     let ((field, limit_chars), setting) = match &target.settings {
         KindSettings::Sqs { message_group_id: text } if !text.is_empty() => (GROUP, text.as_str()),
@@ -33,6 +33,8 @@ pub fn of(target: &Target, event: &[u8], order: Option<&KeyPosition>) -> Result<
     let given = HttpParameters { path_values: vec![setting.to_owned()], ..HttpParameters::default() };
     let found = transform::parameters(&given, std::str::from_utf8(event).unwrap_or_default());
     let message = match found.ok().and_then(|mut found| found.path_values.pop()) {
+        // A FIFO queue or topic takes only printable ASCII, and a value from an event can be any text.
+        Some(text) if target.is_fifo() && !text.is_empty() => return Ok(key_of_text(&text)),
         Some(key) if (1..=limit_chars).contains(&key.chars().count()) => return Ok(Some(key)),
         Some(_) => format!("`{field}`: the value at `{setting}` must have 1 to {limit_chars} characters"),
         None => format!("`{field}`: the event has no value at `{setting}`"),

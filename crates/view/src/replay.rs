@@ -58,7 +58,7 @@ impl Replay {
         } else if record.rules.iter().any(|rule| view.rule(Uid(*rule)).is_none()) {
             Some("One of the chosen rules was deleted.")
         } else if record.target != 0 && view.lane(Uid(record.target)).is_none() {
-            Some("The chosen target was removed or has a new ARN.")
+            Some("The chosen target was removed.")
         } else if view.iam.account(self.resource.account).is_some_and(|account| account.closed) {
             Some("The account was closed.")
         } else {

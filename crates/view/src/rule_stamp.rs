@@ -50,10 +50,10 @@ pub fn direct(view: &View, lane: &Lane) -> Option<u64> {
         .map(|queue| queue.uid.0)
 }
 
-/// Returns the uids of the ordered targets of these rules, ascending.
-pub fn ordered_targets(view: &View, rules: &[u64]) -> Vec<u64> {
+/// Returns the ordered targets of these rules, by ascending uid.
+pub fn ordered_targets<'a>(view: &'a View, rules: &[u64]) -> Vec<&'a Arc<Lane>> {
     let lanes = rules.iter().filter_map(|rule| view.rule(Uid(*rule))).flat_map(|rule| rule.targets.values());
-    let mut uids: Vec<u64> = lanes.filter(|lane| lane.target.is_ordered()).map(|lane| lane.uid.0).collect();
-    uids.sort_unstable();
-    uids
+    let mut ordered: Vec<_> = lanes.filter(|lane| lane.target.is_ordered()).collect();
+    ordered.sort_unstable_by_key(|lane| lane.uid);
+    ordered
 }

@@ -20,8 +20,8 @@ pub struct QueueAnalysis {
     pub unknown_came: u64,
     /// Acknowledged events that no subscriber received.
     pub lost: Vec<String>,
-    /// Messages that were received but cannot have been deleted by their last recipient. If the queue is empty, they
-    /// are lost.
+    /// Messages that were received but cannot have been deleted by any recipient. If the queue is empty, they are
+    /// lost.
     pub vanished: Vec<String>,
     /// Messages whose deletion was acknowledged.
     pub deleted: u64,
@@ -98,9 +98,7 @@ impl QueueAnalysis {
     fn message(&mut self, id: &str, message: &Message, hidden_ms: u64) {
         let (receipts, last) = (&message.receipts, message.last_number());
         let named = format!("{} (message {id})", message.mark);
-        let can_be_gone = |it: &Receipt| it.number == last && it.ack_asked.is_some() && !it.ack_refused;
-        // Only the last holder can delete the message, whatever response earlier holders got.
-        if !receipts.iter().any(can_be_gone) {
+        if !receipts.iter().any(can_have_deleted) {
             self.vanished.push(format!("{named}, event {}", message.event));
         } else if receipts.iter().any(|receipt| receipt.ack_done.is_some()) {
             self.deleted += 1;
@@ -110,11 +108,11 @@ impl QueueAnalysis {
         if let Some(text) = twice(message) {
             self.twice.push(format!("{named}: {text}"));
         }
-        let came_back = resurrected(receipts);
+        let times = Times::of(message, hidden_ms);
+        let came_back = resurrected(receipts, &times);
         if let Some(after) = came_back {
             self.resurrected.push(format!("{named}: receipt {}", after.number));
         }
-        let times = Times::of(message, hidden_ms);
         for receipt in receipts {
             self.receipt(&named, message, receipt, &times, hidden_ms);
         }
@@ -161,20 +159,29 @@ fn twice(message: &Message) -> Option<String> {
     number.or_else(|| message.began_anew.then(|| "it was received for the first time at two times".to_owned()))
 }
 
+/// Any holder can delete the message, also after it has been received again.
+const fn can_have_deleted(receipt: &Receipt) -> bool {
+    receipt.ack_asked.is_some() && !receipt.ack_refused
+}
+
 /// Finds a message that was received after its deletion was acknowledged. The deletion must have used the same or an
-/// earlier receipt. It does not count if the receipt was still in transit when a later receipt deleted the message.
-fn resurrected(receipts: &[Receipt]) -> Option<&Receipt> {
+/// earlier receipt. It does not count if the receipt can have been in transit when another one deleted the message.
+fn resurrected<'a>(receipts: &'a [Receipt], times: &Times) -> Option<&'a Receipt> {
     receipts.iter().find(|after| {
-        let deleted =
-            receipts.iter().filter(|before| before.number <= after.number).filter_map(|before| before.ack_done);
+        let issued_ms = times.over_ms(after.number.saturating_sub(1));
+        let precedes = |before: &&Receipt| {
+            let was_done = before.ack_done_ms.saturating_add(TOLERANCE_MS) < issued_ms;
+            before.number == after.number || (before.number < after.number && was_done)
+        };
+        let deleted = receipts.iter().filter(precedes).filter_map(|before| before.ack_done);
         let Some(first) = deleted.min().filter(|done| *done < after.heard) else { return false };
         let asked = |later: &Receipt| later.ack_asked.is_some_and(|asked| asked < first) && !later.ack_refused;
         !receipts.iter().any(|later| later.number > after.number && asked(later))
     })
 }
 
-/// Whether a rejection is justified: the message may have been received again, a retried request had already succeeded,
-/// or the daemon was killed.
+/// Whether a rejection is justified: the message may have been received again or deleted by an earlier holder, a
+/// retried request had already succeeded, or the daemon was killed. A deletion is never stale.
 fn is_fair(message: &Message, receipt: &Receipt, refused: &RejectedSettlement, times: &Times) -> bool {
     if refused.code != STALE {
         return TRANSIENT_CODES.contains(&refused.code.as_str()) && (receipt.at_kill || receipt.asked_again);
@@ -182,7 +189,10 @@ fn is_fair(message: &Message, receipt: &Receipt, refused: &RejectedSettlement, t
     // An extension and a deletion were both retried after the stream lost their responses.
     let is_own = refused.ask == ReceiptAction::Extend && receipt.asked_again && receipt.ack_asked.is_some();
     let in_time = refused.heard_ms.saturating_add(TOLERANCE_MS) >= times.over_ms(receipt.number);
-    is_own || (in_time && message.last_number() > receipt.number)
+    // If this holder then deletes the message, a later receipt that was lost in transit never shows.
+    let is_taken = in_time && (message.last_number() > receipt.number || can_have_deleted(receipt));
+    let is_gone = message.receipts.iter().any(|earlier| earlier.number < receipt.number && can_have_deleted(earlier));
+    refused.ask != ReceiptAction::Ack && (is_own || is_taken || is_gone)
 }
 
 #[cfg(test)]
@@ -270,7 +280,12 @@ mod tests {
             // A nack causes a redelivery even if its response was lost and its retry is stale.
             ("0:h1@1 0:n1 k 0:b 1:h2@2 0:s1 1:a2 1:d2", vec![RedeliveryCause::Nack]),
             ("0:h1@1 0:x 1:h2@7 1:a2 1:d2", vec![RedeliveryCause::Abandoned]),
-            ("0:h1@1 0:a1 k 1:h2@7 0:s1 1:a2 1:d2", vec![RedeliveryCause::Timeout]),
+            ("0:h1@1 0:a1 k 1:h2@7 0:d1 1:a2 1:d2", vec![RedeliveryCause::Timeout]),
+            // An earlier holder deletes the message, so the later one has nothing to settle.
+            ("0:h1@1 1:h2@7 0:a1 0:d1 1:n2 1:s2", vec![RedeliveryCause::Timeout]),
+            ("0:h1@1 0:a1@7 0:d1 1:h2@8 1:x", vec![RedeliveryCause::Timeout]),
+            // The receipt that made an extension stale was lost in transit.
+            ("0:h1@1 0:e1@7 0:s1 0:a1 0:d1", vec![]),
             // A receipt that is in transit during a kill is observed late.
             (
                 "0:h1@1 0:x k 1:h3@11 2:o2@9 1:a3 1:d3 2:a2 2:d2",
@@ -309,18 +324,19 @@ mod tests {
             ("0:h2@2 0:a2 0:d2", vec!["early"]),
             ("0:h1@1 0:x 1:h2@3 1:a2 1:d2", vec!["early"]),
             ("0:h1@1 1:h2@3 1:a2 1:d2", vec!["early"]),
-            // A deletion is rejected but the message is gone, or is rejected before the receipt can be stale.
+            // A deletion is rejected but the message is gone, or a receipt is called stale for no reason.
             ("0:h1@1 0:a1 0:s1", vec!["vanished", "refused"]),
             ("0:h1@1 0:a1@6 0:s1@7", vec!["vanished", "refused"]),
             ("0:h1@1 k 0:a1@6 0:s1@7", vec!["vanished", "refused"]),
             ("0:h1@1 k 0:a1 0:s1@2 1:h2@7 1:a2 1:d2", vec!["refused"]),
+            ("0:h1@1 1:h2@7 0:a1 0:s1 1:a2 1:d2", vec!["refused"]),
             ("0:h1@1 0:e1@2 0:s1 0:a1 0:d1", vec!["refused"]),
             ("0:h1@1 0:n1 0:s1 0:h2@7 0:a2 0:d2", vec!["refused", "early"]),
             ("0:h1@1 0:a1 0:r1 0:h2@7 0:a2 0:d2", vec!["refused", "early"]),
             // A timely ack is ignored and the message is redelivered. Only a kill would justify that.
-            ("0:h1@1 0:a1 1:h2@7 0:s1 1:a2 1:d2", vec!["early"]),
-            // The last holder never deleted the message.
-            ("0:h1@1 0:a1 k 1:h2@7 0:s1 1:x", vec!["vanished"]),
+            ("0:h1@1 0:a1 1:h2@7 0:d1 1:a2 1:d2", vec!["early"]),
+            // No holder deleted the message.
+            ("0:h1@1 0:a1 k 1:h2@7 0:r1 1:x", vec!["vanished"]),
             // An extension that was acknowledged and did nothing.
             ("0:h1@1 0:e1@4 0:d1 1:h2@7 1:a2 1:d2 0:a1@9 0:d1", vec!["early"]),
         ] {
@@ -354,6 +370,9 @@ mod tests {
             // The second receipt was still in transit when a later one deleted the message.
             ("0:h1@1 2:h3@12 0:a1 2:a3 2:d3 0:d1 1:h2@13", 0),
             ("0:h1@1 1:h2@7 1:a2 1:d2 0:a1 0:d1", 0),
+            // An earlier one deleted it after its timeout, or too soon for the second one to have been in transit.
+            ("0:h1@1 0:a1@6 0:d1 1:h2@7", 0),
+            ("0:h1@1 0:a1@5 0:d1 1:h2@7", 1),
         ] {
             assert_eq!(played(script).resurrected.len(), found, "{script}");
         }

@@ -69,6 +69,8 @@ pub struct Receipt {
     pub ack_asked: Option<u64>,
     /// The logical time at which the deletion was acknowledged.
     pub ack_done: Option<u64>,
+    /// The same in Unix milliseconds, or zero.
+    pub ack_done_ms: u64,
     /// Whether the deletion was definitively rejected.
     pub ack_refused: bool,
     /// The request time of the last successful extension, in Unix milliseconds.
@@ -188,10 +190,9 @@ impl QueueHistory {
             let Some((ask, asked_ms)) = receipt.open.pop_front() else { continue };
             let code = if is_done { "OK" } else { &result.error_code };
             match ask {
-                ReceiptAction::Ack if is_done => receipt.ack_done = Some(moment),
+                ReceiptAction::Ack if is_done => (receipt.ack_done, receipt.ack_done_ms) = (Some(moment), now_ms),
                 ReceiptAction::Extend if is_done => receipt.extended_ms = Some(asked_ms),
-                // Stale means that another subscriber holds the message. Other errors may follow an earlier attempt
-                // that succeeded.
+                // Errors other than stale may follow an earlier attempt that succeeded.
                 ReceiptAction::Ack => receipt.ack_refused = code == STALE || (!receipt.asked_again && code != UNKNOWN),
                 ReceiptAction::Nack if !is_done && !receipt.asked_again => receipt.nacked = false,
                 ReceiptAction::Nack | ReceiptAction::Extend => {}

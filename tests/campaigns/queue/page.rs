@@ -97,7 +97,7 @@ impl<'a> Page<'a> {
         let mut found: Vec<String> = Vec::new();
         for (what, items) in [
             ("LOST: acknowledged, and no subscriber had it", &account.lost),
-            ("VANISHED: handed out, and gone although its last receipt cannot have deleted it", &account.vanished),
+            ("VANISHED: handed out, and gone although none of its receipts can have deleted it", &account.vanished),
             ("STRANGE: handed out under another id, or never put", &account.strangers),
             ("DOUBLED: two messages of one event", &account.doubled),
             ("TWICE: handed out twice as the same receipt", &account.twice),
@@ -202,7 +202,7 @@ impl<'a> Page<'a> {
              Eight producers put batches of ten on a bus whose rule has a queue as its target; {subscribers} subscribers follow the queue by \
              the Rust client,\nfour over one connection, while the daemon is killed with SIGKILL and started again at the same address. Each kill \
              comes after\nat least 1,000 more deletions (with few messages: half of its share), and after every subscriber had one. Messages are hidden for {hidden_s} s.\n{control}\n\
-             It passes if every acknowledged event was handed to a subscriber, its last receipt asked for its deletion, and the queue is empty at\n\
+             It passes if every acknowledged event was handed to a subscriber, one of its receipts asked for its deletion, and the queue is empty at\n\
              the end; if none was received after its deletion had been acknowledged, none twice by the same number, none before its time; if\n\
              every settlement that was refused has a reason, and repeats stay within their bounds; if between two kills every subscriber was\n\
              served by a stream that was opened after the first, {LARGE_BACKLOG} messages were visible, and nobody got nothing for {} s of that; if the\n\

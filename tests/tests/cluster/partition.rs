@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use bascule_api::client::Deadlines;
-use bascule_api::v1::PutRuleRequest;
+use bascule_api::v1::{PutEventsRequestEntry, PutRuleRequest};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan};
@@ -193,4 +193,34 @@ async fn repeatedly_partitioned_control_leader_catches_up_quickly() -> Outcome {
     ensure!(used <= STALE_LIMIT, "the right was of use for {used:?} after it was gone, and then refused for `{told}`");
     nodes.links().heal()?;
     demand_back(&nodes, &cast).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_does_not_look_empty_to_a_node_that_cannot_reach_one_leader() -> Outcome {
+    let nodes = Nodes::form(&Plan::zones(3)).await?;
+    let third = nodes.leader(0, &nodes.numbers()).await?;
+    let mut far = nodes.leader(1, &nodes.numbers()).await?;
+    if far == third {
+        far = nodes.others(third)[0];
+    }
+    let near = nodes.others(third).into_iter().find(|node| *node != far).context("no other node")?;
+    let client = nodes.client(third).await?;
+    client.queued("jobs", r#"{"source":["shop"]}"#).await?;
+    // Keys spread the messages over all shard groups.
+    let keyed = |key: u32| PutEventsRequestEntry { ordering_key: key.to_string(), ..entry("shop", "Order", "{}") };
+    for first in (0..60).step_by(10) {
+        client.put((first..first + 10).map(keyed).collect()).await?;
+    }
+    nodes.links().cut(near, far)?;
+    nodes.links().cut(far, near)?;
+    let (client, mut received) = (nodes.client(near).await?, 0);
+    wait::until("the node gets all messages, or says that it cannot", WAIT_TIMEOUT, async || {
+        match client.receive("jobs", Some(3_600)).await {
+            Ok(messages) => received += messages.len(),
+            Err(error) if format!("{error:#}").contains("cannot reach the leader") => return Ok(Some(())),
+            Err(_) => {}
+        }
+        Ok((received == 60).then_some(()))
+    })
+    .await
 }

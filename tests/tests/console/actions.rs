@@ -6,6 +6,7 @@ use anyhow::{Context as _, ensure};
 use bascule_api::v1::PutPermissionRequest;
 use bascule_tests::binaries::Program;
 use bascule_tests::browser::{Browser, Page};
+use bascule_tests::client::target;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, document};
@@ -108,7 +109,7 @@ async fn rules_targets_and_events() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_new_arn_is_warned_about_and_redirects_no_other_change() -> Outcome {
+async fn a_new_arn_is_explained_and_redirects_no_other_change() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let principals = TestPrincipals::of(&daemon).await?;
     let client = principals.operator();
@@ -124,12 +125,16 @@ async fn a_new_arn_is_warned_about_and_redirects_no_other_change() -> Outcome {
     }
     for id in ["denied", "lost"] {
         let edit = browser.get(&format!("/do/put-target?bus=shop&rule=orders&target={id}")).await?;
-        browser.submit(&edit, &[("arn", &queue)]).await?.ensure_shows("still wait for the old one are cancelled")?;
+        browser.submit(&edit, &[("arn", &queue)]).await?.ensure_shows("still wait go to the new ARN")?;
         browser.confirm(&edit, &[("arn", &queue)]).await?;
     }
     for page in earlier {
         browser.submit(&page, &[("confirm", "yes")]).await?.ensure_shows("has changed since you saw this page")?;
     }
+    let redrive = browser.get("/do/redrive?bus=shop").await?;
+    ensure!(redrive.ensure_shows("Fallback target").is_err(), "the dead letter did not follow its target");
+    command::run_json(&daemon, &["target", "remove", "--bus", "shop", "--rule", "orders", "--id", "lost"])?;
+    client.targets("shop", "orders", vec![target("lost", &queue)]).await?;
     let redrive = browser.get("/do/redrive?bus=shop").await?;
     redrive.ensure_shows("Fallback target")?;
     browser.confirm(&redrive, &[("fallback", "lost")]).await?.ensure_shows("Redrove 1 dead letter.")?;

@@ -55,9 +55,13 @@ async fn a_redrive_reaches_only_the_target_that_failed() -> Outcome {
     assert_eq!(calls.len(), 3);
     assert_eq!((&calls[0].body, &calls[0].headers["webhook-id"]), (&calls[2].body, &calls[2].headers["webhook-id"]));
     assert_eq!(run(&daemon, &["dead-letter", "redrive", &ids[0]])?.code, Some(1), "it was already delivered");
-    client.targets("", "r", vec![target("hook", &client.queue("new").await?)]).await?;
+    let new = client.queue("new").await?;
+    client.targets("", "r", vec![target("hook", &new)]).await?;
+    assert_eq!(redrive(&[&ids[1]]).await?, (1, 37), "dead letters follow their target to another ARN");
+    cli(&daemon, "target remove --rule r --id hook")?;
+    client.targets("", "r", vec![target("hook", &new)]).await?;
     assert_eq!(run(&daemon, &["dead-letter", "redrive", "--all"])?.code, Some(1), "the target was replaced");
-    assert_eq!(redrive(&["--reason", "SDK_CLIENT_ERROR", "--fallback-target", "hook"]).await?, (38, 0));
+    assert_eq!(redrive(&["--reason", "SDK_CLIENT_ERROR", "--fallback-target", "hook"]).await?, (37, 0));
     assert_eq!((client.drain("new").await?.len(), client.drain("other").await?.len()), (38, 40));
     Ok(())
 }

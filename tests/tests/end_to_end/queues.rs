@@ -54,12 +54,14 @@ async fn messages_are_hidden_released_and_deleted() -> Outcome {
     assert_eq!((event.id.as_str(), event.mark.as_str(), first.receive_count), (id.as_str(), "m", 1));
     ensure!(first.body.contains("1.10") && first.attributes.is_empty(), "{first:?}");
     ensure!(client.receive("inbox", None).await?.is_empty(), "a hidden message was received");
-    // A released message is received again with a new receipt, which makes the first one stale.
+    // A released message is received again with a new receipt, and the first one can no longer hide it.
     change(&client, "inbox", &first.receipt_handle, 0).await.map_err(anyhow::Error::msg)?;
     let second = receive_one(&client, "inbox", Some(600)).await?;
     assert_eq!((second.message_id.as_str(), second.receive_count), (first.message_id.as_str(), 2));
-    assert_eq!(delete(&client, "inbox", &[&first.receipt_handle]).await?, ["RECEIPT_HANDLE_STALE"]);
     assert_eq!(change(&client, "inbox", &first.receipt_handle, 9).await, Err("RECEIPT_HANDLE_STALE".to_owned()));
+    // It still deletes the message, so that the second one has nothing to release.
+    assert_eq!(delete(&client, "inbox", &[&first.receipt_handle]).await?, [""]);
+    assert_eq!(change(&client, "inbox", &second.receipt_handle, 0).await, Err("RECEIPT_HANDLE_STALE".to_owned()));
     let last = if second.receipt_handle.ends_with('A') { "E" } else { "A" };
     let forged = format!("{}{last}", &second.receipt_handle[..second.receipt_handle.len() - 1]);
     let told = delete(&client, "inbox", &[&second.receipt_handle, &forged, "junk"]).await?;

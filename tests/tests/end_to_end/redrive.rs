@@ -115,7 +115,7 @@ async fn purge_deletes_only_existing_messages() -> Outcome {
     };
     let tried = client.session().queues().purge_queue(purge(true)).await?.into_inner();
     let purged = client.session().queues().purge_queue(purge(false)).await?.into_inner();
-    assert_eq!((tried.deleted_message_count, purged.deleted_message_count), (0, MESSAGES));
+    assert_eq!((tried.deleted_message_count, purged.deleted_message_count), (MESSAGES, MESSAGES));
     ensure!(client.receive("inbox", None).await?.is_empty(), "something is left");
     let id = client.put_one(entry("test.queue", "t", "{}")).await?;
     let message = until("a new message", WAIT_TIMEOUT, async || Ok(client.receive("inbox", None).await?.pop())).await?;

@@ -287,8 +287,9 @@ async fn messages_can_be_released_and_extended() -> Outcome {
     assert_eq!(codes(&wire.settled().await?), [""]);
     let second = wire.collect(1).await?.remove(0);
     assert_eq!((second.message_id.as_str(), second.receive_count), (first.message_id.as_str(), 2));
-    // The earlier receipt is now stale.
-    wire.ask(ack(vec![first.receipt_handle, "junk".to_owned()])).await?;
+    // The earlier receipt can no longer release the message.
+    let receipt_handles = vec![first.receipt_handle.clone(), "junk".to_owned()];
+    wire.ask(Action::Nack(SubscribeNack { receipt_handles, delay_seconds: 0 })).await?;
     assert_eq!(codes(&wire.settled().await?), ["RECEIPT_HANDLE_STALE", "RECEIPT_HANDLE_INVALID"]);
     wire.ask(nack(&second.receipt_handle, 1)).await?;
     assert_eq!(codes(&wire.settled().await?), [""]);
@@ -307,7 +308,8 @@ async fn messages_can_be_released_and_extended() -> Outcome {
     // A state update follows the message, and may or may not have been read already.
     let _ = timeout(SILENCE, brief.state()).await;
     brief.silent().await?;
-    brief.ask(ack(vec![fourth.receipt_handle.clone()])).await?;
+    // The first receipt still deletes the message.
+    brief.ask(ack(vec![first.receipt_handle])).await?;
     assert_eq!(codes(&brief.settled().await?), [""]);
     // A deleted message cannot be released.
     brief.ask(nack(&fourth.receipt_handle, 0)).await?;

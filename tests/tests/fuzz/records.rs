@@ -66,7 +66,12 @@ fn shard_corpus() -> Vec<Vec<u8>> {
         }),
         shard::Kind::Receive(shard::Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive: None, fifo: None }),
         shard::Kind::Settle(shard::Settle {
-            settlements: vec![shard::Settlement { receipt: Some(receipt), visible_in_ms: Some(0), unseen: true }],
+            settlements: vec![shard::Settlement {
+                receipt: Some(receipt),
+                visible_in_ms: Some(0),
+                unseen: true,
+                accepts_older: false,
+            }],
         }),
         shard::Kind::Tombstone(shard::Tombstone { uid: 5 }),
     ];

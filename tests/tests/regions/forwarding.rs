@@ -267,3 +267,33 @@ async fn an_event_with_a_customer_key_stays_out_of_the_receivers_log() -> Outcom
     ensure!(!is_logged("hidden-1")?, "the event is in the daemon's log");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_receiving_bus_applies_its_token_path_and_the_sender_names_what_holds_events_back() -> Outcome {
+    let pair = Box::pin(Pair::start(1)).await?;
+    Box::pin(pair.link()).await?;
+    Box::pin(pair.forward()).await?;
+    cli(&pair.to, "bus update orders --client-token-path $.detail.id", 0)?;
+    for (detail, counts, why) in [
+        (r#"{"id":1}"#, (1, 0, 0), ""),
+        (r#"{"id":1}"#, (2, 0, 0), ""),
+        (r#"{"id":1,"other":true}"#, (2, 1, 0), "ClientToken was used"),
+    ] {
+        pair.from.client.put_one(order("placed", detail)).await?;
+        shows(&pair, FORWARDER, counts, why).await?;
+    }
+    assert_eq!(Box::pin(pair.arrived()).await?.len(), 1);
+
+    cli(&pair.from, "encryption-key create vault-7", 0)?;
+    cli(&pair.from, "bus update orders --kms-key-identifier vault-7", 0)?;
+    pair.cut();
+    pair.put(1).await?;
+    until("the status names the link", WAIT_TIMEOUT * 2, async || {
+        let said = command::run(pair.from.daemon()?, &["cluster", "status"])?;
+        Ok(said.output.contains("the link to eu-west-1 is down, and at least 1 events wait").then_some(()))
+    })
+    .await?;
+    cli(&pair.from, "encryption-key disable vault-7", 0)?;
+    shows(&pair, FORWARDER, (2, 1, 1), "encryption key `vault-7` is disabled").await?;
+    has(&cli(&pair.from, "region link describe eu-west-1", 0)?, "vault-7")
+}

@@ -34,6 +34,7 @@ async fn dead_letters_go_only_to_the_target_that_missed_them() -> Outcome {
     );
     assert_eq!(it.numbers("inbox").await?.len(), 50);
 
+    it.cli("target remove --rule hook --id hook", 0)?;
     it.client.targets("", "hook", vec![target("hook", &it.client.queue("new").await?)]).await?;
     let output = it.cli("replay start late --dead-letters default --all --wait", 1)?;
     assert!(output.contains("whose target no longer exists: 5."), "{output}");

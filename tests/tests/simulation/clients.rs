@@ -256,7 +256,12 @@ impl Client {
                 if self.rng.per_mille(150) {
                     continue;
                 }
-                let settlement = Settlement { receipt: Some(message.receipt), visible_in_ms: None, unseen: false };
+                let settlement = Settlement {
+                    receipt: Some(message.receipt),
+                    visible_in_ms: None,
+                    unseen: false,
+                    accepts_older: false,
+                };
                 let settle = shard::Kind::Settle(Settle { settlements: vec![settlement] });
                 let command = shard::Command { kind: Some(settle) };
                 let answer = reached.ask(reached.groups.shard(group, None, vec![command])).await;

@@ -133,8 +133,19 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("httpdate", Only(&["targets"]), "`Retry-After` may be a date"),
     (
         "percent-encoding",
-        Only(&["telemetry", "adapters", "egress", "aws", "webhooks", "targets", "schema", "console", "backups"]),
-        "path values, queries, forms, and references in schemas",
+        Only(&[
+            "telemetry",
+            "adapters",
+            "egress",
+            "aws",
+            "webhooks",
+            "targets",
+            "schema",
+            "console",
+            "backups",
+            "model",
+        ]),
+        "path values, queries, forms, ordering keys, and references in schemas",
     ),
     (
         "serde_json",

@@ -708,7 +708,8 @@ type NodeSight struct {
 	Reachable bool `protobuf:"varint,2,opt,name=reachable,proto3" json:"reachable,omitempty"`
 	// Milliseconds since the last contact with the node. Absent if there never was any.
 	SilentMs *uint64 `protobuf:"varint,3,opt,name=silent_ms,json=silentMs,proto3,oneof" json:"silent_ms,omitempty"`
-	// How far the node's clock is ahead, in milliseconds; negative if it is behind. Absent if unknown.
+	// How far the node's clock is ahead of the median of the nodes' clocks, in milliseconds; negative if it is behind.
+	// Without a majority, it is compared with the responding node's. Absent if unknown.
 	ClockAheadMs *int64 `protobuf:"varint,4,opt,name=clock_ahead_ms,json=clockAheadMs,proto3,oneof" json:"clock_ahead_ms,omitempty"`
 	// When the node's process started, by its own clock. Absent if unknown.
 	BeganTime *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=began_time,json=beganTime,proto3" json:"began_time,omitempty"`
@@ -1363,7 +1364,9 @@ type DescribeClusterResponse struct {
 	// Set from a rotation, which every removal of a node starts, until the old keys are retired.
 	AcceptsOldKeys *bool `protobuf:"varint,32,opt,name=accepts_old_keys,json=acceptsOldKeys,proto3,oneof" json:"accepts_old_keys,omitempty"`
 	// Set if the responding node has `backup.location`.
-	Backups       *ScheduledBackups `protobuf:"bytes,33,opt,name=backups,proto3" json:"backups,omitempty"`
+	Backups *ScheduledBackups `protobuf:"bytes,33,opt,name=backups,proto3" json:"backups,omitempty"`
+	// The links to other regions that are down while events wait for them.
+	DownLinks     []*DownLink `protobuf:"bytes,34,rep,name=down_links,json=downLinks,proto3" json:"down_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1503,6 +1506,68 @@ func (x *DescribeClusterResponse) GetBackups() *ScheduledBackups {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetDownLinks() []*DownLink {
+	if x != nil {
+		return x.DownLinks
+	}
+	return nil
+}
+
+// A link to another region that is down.
+type DownLink struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The name of the other region.
+	Region string `protobuf:"bytes,1,opt,name=region,proto3" json:"region,omitempty"`
+	// How many events wait, at least.
+	PendingEvents uint64 `protobuf:"varint,2,opt,name=pending_events,json=pendingEvents,proto3" json:"pending_events,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DownLink) Reset() {
+	*x = DownLink{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DownLink) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DownLink) ProtoMessage() {}
+
+func (x *DownLink) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DownLink.ProtoReflect.Descriptor instead.
+func (*DownLink) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *DownLink) GetRegion() string {
+	if x != nil {
+		return x.Region
+	}
+	return ""
+}
+
+func (x *DownLink) GetPendingEvents() uint64 {
+	if x != nil {
+		return x.PendingEvents
+	}
+	return 0
+}
+
 // The state of the backups that the cluster makes by itself.
 //
 // The control group's leader makes these backups, and needs a majority in every group. A new leader starts an
@@ -1545,7 +1610,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1557,7 +1622,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1570,7 +1635,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ScheduledBackups) GetLocation() string {
@@ -1663,7 +1728,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1740,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1753,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NodeStorage) GetNodeId() uint64 {
@@ -1757,7 +1822,7 @@ type IncompleteArchive struct {
 
 func (x *IncompleteArchive) Reset() {
 	*x = IncompleteArchive{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1769,7 +1834,7 @@ func (x *IncompleteArchive) String() string {
 func (*IncompleteArchive) ProtoMessage() {}
 
 func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1782,7 +1847,7 @@ func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteArchive.ProtoReflect.Descriptor instead.
 func (*IncompleteArchive) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *IncompleteArchive) GetArchiveArn() string {
@@ -1836,7 +1901,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +1913,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +1926,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Upgrade) GetLevel() uint32 {
@@ -1926,7 +1991,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1938,7 +2003,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1951,7 +2016,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *FinishUpgradeRequest) GetRequestId() string {
@@ -1981,7 +2046,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1993,7 +2058,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2006,7 +2071,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -2038,7 +2103,7 @@ type ListUpgradeChangesRequest struct {
 
 func (x *ListUpgradeChangesRequest) Reset() {
 	*x = ListUpgradeChangesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2115,7 @@ func (x *ListUpgradeChangesRequest) String() string {
 func (*ListUpgradeChangesRequest) ProtoMessage() {}
 
 func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2128,7 @@ func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListUpgradeChangesRequest) GetPageSize() uint32 {
@@ -2103,7 +2168,7 @@ type ListUpgradeChangesResponse struct {
 
 func (x *ListUpgradeChangesResponse) Reset() {
 	*x = ListUpgradeChangesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2180,7 @@ func (x *ListUpgradeChangesResponse) String() string {
 func (*ListUpgradeChangesResponse) ProtoMessage() {}
 
 func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2193,7 @@ func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
@@ -2167,7 +2232,7 @@ type OutcomeChange struct {
 
 func (x *OutcomeChange) Reset() {
 	*x = OutcomeChange{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2179,7 +2244,7 @@ func (x *OutcomeChange) String() string {
 func (*OutcomeChange) ProtoMessage() {}
 
 func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2192,7 +2257,7 @@ func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeChange.ProtoReflect.Descriptor instead.
 func (*OutcomeChange) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *OutcomeChange) GetArn() string {
@@ -2225,7 +2290,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2302,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2315,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 // The upgrade is held.
@@ -2264,7 +2329,7 @@ type HoldUpgradeResponse struct {
 
 func (x *HoldUpgradeResponse) Reset() {
 	*x = HoldUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2276,7 +2341,7 @@ func (x *HoldUpgradeResponse) String() string {
 func (*HoldUpgradeResponse) ProtoMessage() {}
 
 func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2289,7 +2354,7 @@ func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *HoldUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2308,7 +2373,7 @@ type ResumeUpgradeRequest struct {
 
 func (x *ResumeUpgradeRequest) Reset() {
 	*x = ResumeUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2385,7 @@ func (x *ResumeUpgradeRequest) String() string {
 func (*ResumeUpgradeRequest) ProtoMessage() {}
 
 func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2398,7 @@ func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 // The upgrade is resumed.
@@ -2347,7 +2412,7 @@ type ResumeUpgradeResponse struct {
 
 func (x *ResumeUpgradeResponse) Reset() {
 	*x = ResumeUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2424,7 @@ func (x *ResumeUpgradeResponse) String() string {
 func (*ResumeUpgradeResponse) ProtoMessage() {}
 
 func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2437,7 @@ func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ResumeUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2401,7 +2466,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2478,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2491,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *NodeDisk) GetNodeId() uint64 {
@@ -2481,7 +2546,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2558,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2571,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListNodesRequest) GetIncludeGone() bool {
@@ -2550,7 +2615,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2562,7 +2627,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2575,7 +2640,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2611,7 +2676,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2623,7 +2688,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2636,7 +2701,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *JoinToken) GetId() string {
@@ -2691,7 +2756,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2768,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2781,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CreateJoinTokenRequest) GetZone() string {
@@ -2763,7 +2828,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +2840,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +2853,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *CreateJoinTokenResponse) GetJoinToken() *JoinToken {
@@ -2827,7 +2892,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2904,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2917,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListJoinTokensRequest) GetPageSize() uint32 {
@@ -2889,7 +2954,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2901,7 +2966,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2914,7 +2979,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListJoinTokensResponse) GetJoinTokens() []*JoinToken {
@@ -2946,7 +3011,7 @@ type DeleteJoinTokenRequest struct {
 
 func (x *DeleteJoinTokenRequest) Reset() {
 	*x = DeleteJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3023,7 @@ func (x *DeleteJoinTokenRequest) String() string {
 func (*DeleteJoinTokenRequest) ProtoMessage() {}
 
 func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3036,7 @@ func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteJoinTokenRequest) GetTokenId() string {
@@ -3006,7 +3071,7 @@ type DeleteJoinTokenResponse struct {
 
 func (x *DeleteJoinTokenResponse) Reset() {
 	*x = DeleteJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3018,7 +3083,7 @@ func (x *DeleteJoinTokenResponse) String() string {
 func (*DeleteJoinTokenResponse) ProtoMessage() {}
 
 func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3031,7 +3096,7 @@ func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteJoinTokenResponse) GetControlIndex() uint64 {
@@ -3056,7 +3121,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3133,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3146,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DrainNodeRequest) GetNodeId() uint64 {
@@ -3120,7 +3185,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3132,7 +3197,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3145,7 +3210,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DrainNodeResponse) GetNode() *Node {
@@ -3184,7 +3249,7 @@ type ResumeNodeRequest struct {
 
 func (x *ResumeNodeRequest) Reset() {
 	*x = ResumeNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3196,7 +3261,7 @@ func (x *ResumeNodeRequest) String() string {
 func (*ResumeNodeRequest) ProtoMessage() {}
 
 func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3209,7 +3274,7 @@ func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResumeNodeRequest) GetNodeId() uint64 {
@@ -3248,7 +3313,7 @@ type ResumeNodeResponse struct {
 
 func (x *ResumeNodeResponse) Reset() {
 	*x = ResumeNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +3325,7 @@ func (x *ResumeNodeResponse) String() string {
 func (*ResumeNodeResponse) ProtoMessage() {}
 
 func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +3338,7 @@ func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResumeNodeResponse) GetNode() *Node {
@@ -3315,7 +3380,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3392,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3405,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -3388,7 +3453,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3465,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3478,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -3455,7 +3520,7 @@ type CanStopNodeRequest struct {
 
 func (x *CanStopNodeRequest) Reset() {
 	*x = CanStopNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3467,7 +3532,7 @@ func (x *CanStopNodeRequest) String() string {
 func (*CanStopNodeRequest) ProtoMessage() {}
 
 func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3480,7 +3545,7 @@ func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeRequest.ProtoReflect.Descriptor instead.
 func (*CanStopNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CanStopNodeRequest) GetNodeId() uint64 {
@@ -3505,7 +3570,7 @@ type CanStopNodeResponse struct {
 
 func (x *CanStopNodeResponse) Reset() {
 	*x = CanStopNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3517,7 +3582,7 @@ func (x *CanStopNodeResponse) String() string {
 func (*CanStopNodeResponse) ProtoMessage() {}
 
 func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3530,7 +3595,7 @@ func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeResponse.ProtoReflect.Descriptor instead.
 func (*CanStopNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CanStopNodeResponse) GetCanStop() bool {
@@ -3650,7 +3715,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xc3\x06\n" +
+	"\x16DescribeClusterRequest\"\xfe\x06\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -3668,8 +3733,13 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	" \x01(\bR\x13majorityUnconfirmed\x127\n" +
 	"\astorage\x18\x14 \x03(\v2\x1d.bascule.admin.v1.NodeStorageR\astorage\x12-\n" +
 	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01\x12<\n" +
-	"\abackups\x18! \x01(\v2\".bascule.admin.v1.ScheduledBackupsR\abackupsB\x13\n" +
-	"\x11_accepts_old_keys\"\xef\x02\n" +
+	"\abackups\x18! \x01(\v2\".bascule.admin.v1.ScheduledBackupsR\abackups\x129\n" +
+	"\n" +
+	"down_links\x18\" \x03(\v2\x1a.bascule.admin.v1.DownLinkR\tdownLinksB\x13\n" +
+	"\x11_accepts_old_keys\"I\n" +
+	"\bDownLink\x12\x16\n" +
+	"\x06region\x18\x01 \x01(\tR\x06region\x12%\n" +
+	"\x0epending_events\x18\x02 \x01(\x04R\rpendingEvents\"\xef\x02\n" +
 	"\x10ScheduledBackups\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12#\n" +
 	"\rlast_verified\x18\x02 \x01(\tR\flastVerified\x12H\n" +
@@ -3881,7 +3951,7 @@ func file_bascule_admin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 46)
+var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                          // 0: bascule.admin.v1.NodeState
 	(PlanAction)(0),                         // 1: bascule.admin.v1.PlanAction
@@ -3902,121 +3972,123 @@ var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(*EndingCertificate)(nil),               // 16: bascule.admin.v1.EndingCertificate
 	(*DescribeClusterRequest)(nil),          // 17: bascule.admin.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),         // 18: bascule.admin.v1.DescribeClusterResponse
-	(*ScheduledBackups)(nil),                // 19: bascule.admin.v1.ScheduledBackups
-	(*NodeStorage)(nil),                     // 20: bascule.admin.v1.NodeStorage
-	(*IncompleteArchive)(nil),               // 21: bascule.admin.v1.IncompleteArchive
-	(*Upgrade)(nil),                         // 22: bascule.admin.v1.Upgrade
-	(*FinishUpgradeRequest)(nil),            // 23: bascule.admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),           // 24: bascule.admin.v1.FinishUpgradeResponse
-	(*ListUpgradeChangesRequest)(nil),       // 25: bascule.admin.v1.ListUpgradeChangesRequest
-	(*ListUpgradeChangesResponse)(nil),      // 26: bascule.admin.v1.ListUpgradeChangesResponse
-	(*OutcomeChange)(nil),                   // 27: bascule.admin.v1.OutcomeChange
-	(*HoldUpgradeRequest)(nil),              // 28: bascule.admin.v1.HoldUpgradeRequest
-	(*HoldUpgradeResponse)(nil),             // 29: bascule.admin.v1.HoldUpgradeResponse
-	(*ResumeUpgradeRequest)(nil),            // 30: bascule.admin.v1.ResumeUpgradeRequest
-	(*ResumeUpgradeResponse)(nil),           // 31: bascule.admin.v1.ResumeUpgradeResponse
-	(*NodeDisk)(nil),                        // 32: bascule.admin.v1.NodeDisk
-	(*ListNodesRequest)(nil),                // 33: bascule.admin.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),               // 34: bascule.admin.v1.ListNodesResponse
-	(*JoinToken)(nil),                       // 35: bascule.admin.v1.JoinToken
-	(*CreateJoinTokenRequest)(nil),          // 36: bascule.admin.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),         // 37: bascule.admin.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),           // 38: bascule.admin.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),          // 39: bascule.admin.v1.ListJoinTokensResponse
-	(*DeleteJoinTokenRequest)(nil),          // 40: bascule.admin.v1.DeleteJoinTokenRequest
-	(*DeleteJoinTokenResponse)(nil),         // 41: bascule.admin.v1.DeleteJoinTokenResponse
-	(*DrainNodeRequest)(nil),                // 42: bascule.admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),               // 43: bascule.admin.v1.DrainNodeResponse
-	(*ResumeNodeRequest)(nil),               // 44: bascule.admin.v1.ResumeNodeRequest
-	(*ResumeNodeResponse)(nil),              // 45: bascule.admin.v1.ResumeNodeResponse
-	(*RemoveNodeRequest)(nil),               // 46: bascule.admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 47: bascule.admin.v1.RemoveNodeResponse
-	(*CanStopNodeRequest)(nil),              // 48: bascule.admin.v1.CanStopNodeRequest
-	(*CanStopNodeResponse)(nil),             // 49: bascule.admin.v1.CanStopNodeResponse
-	(*timestamppb.Timestamp)(nil),           // 50: google.protobuf.Timestamp
-	(*v1.ArchiveGap)(nil),                   // 51: bascule.v1.ArchiveGap
-	(*v1.Warning)(nil),                      // 52: bascule.v1.Warning
+	(*DownLink)(nil),                        // 19: bascule.admin.v1.DownLink
+	(*ScheduledBackups)(nil),                // 20: bascule.admin.v1.ScheduledBackups
+	(*NodeStorage)(nil),                     // 21: bascule.admin.v1.NodeStorage
+	(*IncompleteArchive)(nil),               // 22: bascule.admin.v1.IncompleteArchive
+	(*Upgrade)(nil),                         // 23: bascule.admin.v1.Upgrade
+	(*FinishUpgradeRequest)(nil),            // 24: bascule.admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),           // 25: bascule.admin.v1.FinishUpgradeResponse
+	(*ListUpgradeChangesRequest)(nil),       // 26: bascule.admin.v1.ListUpgradeChangesRequest
+	(*ListUpgradeChangesResponse)(nil),      // 27: bascule.admin.v1.ListUpgradeChangesResponse
+	(*OutcomeChange)(nil),                   // 28: bascule.admin.v1.OutcomeChange
+	(*HoldUpgradeRequest)(nil),              // 29: bascule.admin.v1.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),             // 30: bascule.admin.v1.HoldUpgradeResponse
+	(*ResumeUpgradeRequest)(nil),            // 31: bascule.admin.v1.ResumeUpgradeRequest
+	(*ResumeUpgradeResponse)(nil),           // 32: bascule.admin.v1.ResumeUpgradeResponse
+	(*NodeDisk)(nil),                        // 33: bascule.admin.v1.NodeDisk
+	(*ListNodesRequest)(nil),                // 34: bascule.admin.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),               // 35: bascule.admin.v1.ListNodesResponse
+	(*JoinToken)(nil),                       // 36: bascule.admin.v1.JoinToken
+	(*CreateJoinTokenRequest)(nil),          // 37: bascule.admin.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),         // 38: bascule.admin.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),           // 39: bascule.admin.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),          // 40: bascule.admin.v1.ListJoinTokensResponse
+	(*DeleteJoinTokenRequest)(nil),          // 41: bascule.admin.v1.DeleteJoinTokenRequest
+	(*DeleteJoinTokenResponse)(nil),         // 42: bascule.admin.v1.DeleteJoinTokenResponse
+	(*DrainNodeRequest)(nil),                // 43: bascule.admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),               // 44: bascule.admin.v1.DrainNodeResponse
+	(*ResumeNodeRequest)(nil),               // 45: bascule.admin.v1.ResumeNodeRequest
+	(*ResumeNodeResponse)(nil),              // 46: bascule.admin.v1.ResumeNodeResponse
+	(*RemoveNodeRequest)(nil),               // 47: bascule.admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 48: bascule.admin.v1.RemoveNodeResponse
+	(*CanStopNodeRequest)(nil),              // 49: bascule.admin.v1.CanStopNodeRequest
+	(*CanStopNodeResponse)(nil),             // 50: bascule.admin.v1.CanStopNodeResponse
+	(*timestamppb.Timestamp)(nil),           // 51: google.protobuf.Timestamp
+	(*v1.ArchiveGap)(nil),                   // 52: bascule.v1.ArchiveGap
+	(*v1.Warning)(nil),                      // 53: bascule.v1.Warning
 }
 var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: bascule.admin.v1.DescribeClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	4,  // 1: bascule.admin.v1.UpdateClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	0,  // 2: bascule.admin.v1.Node.state:type_name -> bascule.admin.v1.NodeState
-	50, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
-	50, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
+	51, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
+	51, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
 	9,  // 5: bascule.admin.v1.NodeSight.node:type_name -> bascule.admin.v1.Node
-	50, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
+	51, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
 	11, // 7: bascule.admin.v1.Group.replicas:type_name -> bascule.admin.v1.GroupReplica
 	1,  // 8: bascule.admin.v1.PlanStep.action:type_name -> bascule.admin.v1.PlanAction
 	13, // 9: bascule.admin.v1.Plan.assignments:type_name -> bascule.admin.v1.GroupAssignment
 	14, // 10: bascule.admin.v1.Plan.steps:type_name -> bascule.admin.v1.PlanStep
 	2,  // 11: bascule.admin.v1.EndingCertificate.owner:type_name -> bascule.admin.v1.CertificateOwner
-	50, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
+	51, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
 	10, // 13: bascule.admin.v1.DescribeClusterResponse.nodes:type_name -> bascule.admin.v1.NodeSight
 	12, // 14: bascule.admin.v1.DescribeClusterResponse.groups:type_name -> bascule.admin.v1.Group
-	21, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
+	22, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
 	15, // 16: bascule.admin.v1.DescribeClusterResponse.plan:type_name -> bascule.admin.v1.Plan
-	32, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
-	22, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	33, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
+	23, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
 	16, // 19: bascule.admin.v1.DescribeClusterResponse.ending_certificates:type_name -> bascule.admin.v1.EndingCertificate
-	20, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
-	19, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
-	50, // 22: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
-	50, // 23: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
-	50, // 24: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
-	51, // 25: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
-	50, // 26: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
-	27, // 27: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	27, // 28: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
-	22, // 29: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	22, // 30: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 31: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 32: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	50, // 33: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	50, // 34: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	35, // 35: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	35, // 36: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 37: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 38: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 39: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 40: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 41: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 42: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	52, // 43: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 44: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 45: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 46: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	33, // 47: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	36, // 48: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	38, // 49: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	40, // 50: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	42, // 51: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	44, // 52: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	46, // 53: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	48, // 54: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	23, // 55: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	28, // 56: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	30, // 57: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	25, // 58: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 59: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 60: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 61: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	34, // 62: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	37, // 63: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	39, // 64: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	41, // 65: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	43, // 66: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	45, // 67: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	47, // 68: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	49, // 69: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	24, // 70: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	29, // 71: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	31, // 72: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	26, // 73: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	59, // [59:74] is the sub-list for method output_type
-	44, // [44:59] is the sub-list for method input_type
-	44, // [44:44] is the sub-list for extension type_name
-	44, // [44:44] is the sub-list for extension extendee
-	0,  // [0:44] is the sub-list for field type_name
+	21, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
+	20, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
+	19, // 22: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
+	51, // 23: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
+	51, // 24: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
+	51, // 25: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
+	52, // 26: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
+	51, // 27: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
+	28, // 28: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
+	28, // 29: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
+	23, // 30: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	23, // 31: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 32: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 33: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	51, // 34: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	51, // 35: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	36, // 36: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	36, // 37: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 38: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 39: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 40: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 41: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 42: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 43: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	53, // 44: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 45: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 46: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 47: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	34, // 48: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	37, // 49: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	39, // 50: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	41, // 51: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	43, // 52: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	45, // 53: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	47, // 54: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	49, // 55: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	24, // 56: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	29, // 57: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	31, // 58: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	26, // 59: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 60: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 61: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 62: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	35, // 63: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	38, // 64: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	40, // 65: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	42, // 66: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	44, // 67: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	46, // 68: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	48, // 69: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	50, // 70: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	25, // 71: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	30, // 72: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	32, // 73: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	27, // 74: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	60, // [60:75] is the sub-list for method output_type
+	45, // [45:60] is the sub-list for method input_type
+	45, // [45:45] is the sub-list for extension type_name
+	45, // [45:45] is the sub-list for extension extendee
+	0,  // [0:45] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }
@@ -4028,14 +4100,14 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_bascule_admin_v1_cluster_proto_msgTypes[15].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_cluster_proto_rawDesc), len(file_bascule_admin_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   46,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

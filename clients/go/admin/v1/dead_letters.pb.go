@@ -386,7 +386,7 @@ type RedriveDeadLettersRequest struct {
 	RuleArn string `protobuf:"bytes,4,opt,name=rule_arn,json=ruleArn,proto3" json:"rule_arn,omitempty"`
 	// Must be set if no filter is given.
 	All bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
-	// ID of the target, in the same rule, that gets the events whose own target was removed or has a new ARN.
+	// ID of the target, in the same rule, that gets the events whose own target was removed.
 	FallbackTargetId string `protobuf:"bytes,6,opt,name=fallback_target_id,json=fallbackTargetId,proto3" json:"fallback_target_id,omitempty"`
 	// `next_token` of the previous response, with the same filters. Empty for the first call.
 	NextToken string `protobuf:"bytes,7,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`
@@ -644,7 +644,7 @@ type RedriveDeadLetterQueueRequest struct {
 	All bool `protobuf:"varint,5,opt,name=all,proto3" json:"all,omitempty"`
 	// `next_token` of the previous response, with the same filters. Empty for the first call.
 	NextToken string `protobuf:"bytes,6,opt,name=next_token,json=nextToken,proto3" json:"next_token,omitempty"`
-	// ID of the target, in the same rule, that gets the events whose own target was removed or has a new ARN.
+	// ID of the target, in the same rule, that gets the events whose own target was removed.
 	FallbackTargetId string `protobuf:"bytes,7,opt,name=fallback_target_id,json=fallbackTargetId,proto3" json:"fallback_target_id,omitempty"`
 	// Identifies the call: empty, or 1 to 64 of `A-Za-z0-9_-`. It does not make the call idempotent.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`

@@ -215,7 +215,7 @@ type TargetDelivery struct {
 	TargetArn string `protobuf:"bytes,2,opt,name=target_arn,json=targetArn,proto3" json:"target_arn,omitempty"`
 	// The most severe delivery state reported by any shard group.
 	State DeliveryState `protobuf:"varint,10,opt,name=state,proto3,enum=bascule.admin.v1.DeliveryState" json:"state,omitempty"`
-	// Why policies or the key of the connection block all deliveries, as seen by this node; empty if they do not.
+	// Why policies, or the key of the connection or bus, block all deliveries, as seen by this node; empty if they do not.
 	Reason string `protobuf:"bytes,11,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Accepted by the target.
 	Delivered uint64 `protobuf:"varint,3,opt,name=delivered,proto3" json:"delivered,omitempty"`
@@ -242,8 +242,10 @@ type TargetDelivery struct {
 	LastErrorMessage string `protobuf:"bytes,13,opt,name=last_error_message,json=lastErrorMessage,proto3" json:"last_error_message,omitempty"`
 	// When that attempt failed, if known.
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The nodes whose events wait because they cannot reach the target, while other nodes have delivered newer events.
+	FailingNodeIds []uint64 `protobuf:"varint,16,rep,packed,name=failing_node_ids,json=failingNodeIds,proto3" json:"failing_node_ids,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *TargetDelivery) Reset() {
@@ -377,6 +379,13 @@ func (x *TargetDelivery) GetLastErrorMessage() string {
 func (x *TargetDelivery) GetLastErrorTime() *timestamppb.Timestamp {
 	if x != nil {
 		return x.LastErrorTime
+	}
+	return nil
+}
+
+func (x *TargetDelivery) GetFailingNodeIds() []uint64 {
+	if x != nil {
+		return x.FailingNodeIds
 	}
 	return nil
 }
@@ -655,7 +664,7 @@ const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
 	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\"V\n" +
 	"\x18DescribeDeliveryResponse\x12:\n" +
-	"\atargets\x18\x01 \x03(\v2 .bascule.admin.v1.TargetDeliveryR\atargets\"\x87\x05\n" +
+	"\atargets\x18\x01 \x03(\v2 .bascule.admin.v1.TargetDeliveryR\atargets\"\xb7\x05\n" +
 	"\x0eTargetDelivery\x12\x1b\n" +
 	"\ttarget_id\x18\x01 \x01(\tR\btargetId\x12\x1d\n" +
 	"\n" +
@@ -673,7 +682,8 @@ const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"\x1aoldest_pending_age_seconds\x18\t \x01(\x04B\x1d\xca\xc1\x18\x19OldestPendingAgeInSecondsR\x17oldestPendingAgeSeconds\x12&\n" +
 	"\x0flast_error_code\x18\f \x01(\tR\rlastErrorCode\x12,\n" +
 	"\x12last_error_message\x18\r \x01(\tR\x10lastErrorMessage\x12B\n" +
-	"\x0flast_error_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\"\xca\x01\n" +
+	"\x0flast_error_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12.\n" +
+	"\x10failing_node_ids\x18\x10 \x03(\x04B\x04\xd8\xc1\x18\x01R\x0efailingNodeIds\"\xca\x01\n" +
 	"\x1dListRecordedDeliveriesRequest\x12*\n" +
 	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
 	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +

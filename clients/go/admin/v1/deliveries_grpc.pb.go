@@ -35,8 +35,10 @@ const (
 //
 //   - Every new event gets its first attempt. Retries that keep failing have lower priority, and leave half of the
 //     target's calls and rate limit free.
-//   - After 32 failed retries, four retries start per second. Each new event allows one more retry, and each successful
-//     retry allows ten more.
+//   - An event's first retry starts when it is due. After 32 later retries have failed, four of those start per second.
+//     Each new event allows one more retry, and each successful retry allows ten more.
+//   - After ten failed retries in a row, the newest events that are due take turns with the others, and keep their turn
+//     while they succeed.
 //   - If ten first attempts in a row fail slowly, the newest events take turns with the oldest events. A slow failure
 //     times out, takes 100 ms or more, asks for a pause, or happens under a rate limit. The newest events keep their turn
 //     while they succeed. The normal order returns when an oldest event succeeds.
@@ -101,8 +103,10 @@ func (c *deliveriesClient) ListRecordedDeliveries(ctx context.Context, in *ListR
 //
 //   - Every new event gets its first attempt. Retries that keep failing have lower priority, and leave half of the
 //     target's calls and rate limit free.
-//   - After 32 failed retries, four retries start per second. Each new event allows one more retry, and each successful
-//     retry allows ten more.
+//   - An event's first retry starts when it is due. After 32 later retries have failed, four of those start per second.
+//     Each new event allows one more retry, and each successful retry allows ten more.
+//   - After ten failed retries in a row, the newest events that are due take turns with the others, and keep their turn
+//     while they succeed.
 //   - If ten first attempts in a row fail slowly, the newest events take turns with the oldest events. A slow failure
 //     times out, takes 100 ms or more, asks for a pause, or happens under a rate limit. The newest events keep their turn
 //     while they succeed. The normal order returns when an oldest event succeeds.

@@ -71,7 +71,8 @@ impl Entry<'_> {
     /// The members that a queue or topic takes for its message groups.
     pub(super) fn group_members(&self, is_fifo: bool) -> Vec<(&'static str, String)> {
         let group = self.key.clone().map(|group| ("MessageGroupId", group));
-        let id = is_fifo.then(|| ("MessageDeduplicationId", self.message.delivery.to_string()));
+        let id = || self.message.deduplication_id.clone().unwrap_or_else(|| self.message.delivery.to_string());
+        let id = is_fifo.then(|| ("MessageDeduplicationId", id()));
         group.into_iter().chain(id).collect()
     }
 

@@ -37,6 +37,7 @@ fn message() -> Message {
         http,
         order: None,
         attributes: Vec::new(),
+        deduplication_id: None,
     }
 }
 
@@ -85,7 +86,7 @@ fn requests_carry_ids_keys_and_the_event() {
         ),
         ("sqs q", none(), r#""QueueUrl":"https://sqs.eu-west-1.amazonaws.com/111122223333/q""#),
         ("sqs q.fifo", group("g"), r#""MessageDeduplicationId":"ID""#),
-        ("sqs q.fifo", group("$.detail.k"), r#""MessageGroupId":"a b""#),
+        ("sqs q.fifo", group("$.detail.k"), r#""MessageGroupId":"a%20b""#),
         ("sqs q.fifo", group("$.detail.x"), "the event has no value at `$.detail.x`"),
         ("kinesis stream/s", none(), r#""PartitionKey":"e1""#),
         ("kinesis stream/s", key("$.detail.n"), r#""PartitionKey":"1.10""#),

@@ -56,6 +56,7 @@ pub(super) async fn put(context: &Context, input: Value) -> Result<Value, AwsErr
 /// A target that does not exist counts as removed, so that the call can be repeated.
 pub(super) async fn remove(context: &Context, input: Value) -> Result<Value, AwsError> {
     let mut response = call(context, decode::<RemoveTargetsRequest>(&input)?, &input).await?;
+    response.warnings.clear();
     response.failed_entries.retain(|failure| errors::reason(&failure.error_code) != Reason::ResourceNotFound);
     response.failed_entry_count = u32::try_from(response.failed_entries.len()).unwrap_or(u32::MAX);
     translate_codes(&mut response.failed_entries);

@@ -1,6 +1,7 @@
 //! Table output for delivery status, with warnings about blocked targets.
 
 use bascule_api::admin::v1::{DeliveryState, RecordedDelivery, TargetDelivery};
+use bascule_api::problems;
 
 use crate::output::record::Record;
 use crate::output::{CommandOutput, OutputBlock};
@@ -23,7 +24,9 @@ pub fn list(targets: &[TargetDelivery]) -> CommandOutput {
     let view = CommandOutput::list("Targets", Record::all(targets), &columns, &more, none);
     let told: Vec<OutputBlock> = targets
         .iter()
-        .flat_map(|target| [forbidden(target).or_else(|| failing(target)), uncounted(target)])
+        .flat_map(|target| {
+            [blocked(target).or_else(|| failing(target)), problems::failing_nodes(target), uncounted(target)]
+        })
         .flatten()
         .map(OutputBlock::Line)
         .collect();
@@ -38,9 +41,9 @@ pub fn recorded(deliveries: &[RecordedDelivery]) -> CommandOutput {
     CommandOutput::list("Deliveries", Record::all(deliveries), &columns, &more, "no recorded deliveries")
 }
 
-/// Returns a warning if policies deny delivery to the target. Checks the reason as well as the state, because a target
+/// Returns a warning if policies or a key block delivery to the target. Checks the reason as well as the state, because a target
 /// can be denied before any event is blocked.
-fn forbidden(target: &TargetDelivery) -> Option<String> {
+fn blocked(target: &TargetDelivery) -> Option<String> {
     let state = target.state() == DeliveryState::Forbidden;
     let why = match target.reason.as_str() {
         "" if !state => return None,
@@ -48,7 +51,8 @@ fn forbidden(target: &TargetDelivery) -> Option<String> {
         "" => "the permission was just restored and delivery will be retried",
         reason => reason,
     };
-    Some(format!("target `{}` is forbidden, so its events are waiting: {why}", target.target_id))
+    let what = if target.state() == DeliveryState::NoKey { "lacks a key" } else { "is forbidden" };
+    Some(format!("target `{}` {what}, so its events are waiting: {why}", target.target_id))
 }
 
 /// The last error of a failing target.

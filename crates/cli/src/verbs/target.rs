@@ -258,7 +258,7 @@ async fn remove(remove: Remove, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let response = client.write(request).await?;
     let done = done(&remove.writing, "removed");
     let view = target::outcome(&remove.ids, &response.failed_entries, &done, response.control_index);
-    Ok(CliOutcome::of_entries(view, response.failed_entries.len()))
+    Ok(CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings))
 }
 
 /// Prefixes `word` with "would be" for a validate-only call.

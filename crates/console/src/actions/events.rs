@@ -101,8 +101,7 @@ pub(super) async fn redrive(visit: &Visit<'_>, skip_validation: bool, validate_o
 
 /// Asks for a fallback target if some dead letters need one.
 pub(super) fn fallback_input(missing_target_count: u32, fallback: &str) -> Option<Markup> {
-    let label =
-        "Fallback target: the id of a target of the same rule, for events whose own was removed or has a new ARN";
+    let label = "Fallback target: the id of a target of the same rule, for events whose own was removed";
     (missing_target_count > 0 || !fallback.is_empty()).then(|| forms::line(label, "fallback", fallback, ""))
 }
 

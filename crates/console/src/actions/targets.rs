@@ -103,7 +103,7 @@ pub(super) async fn put(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Refu
         let consequence = match (is_new, target.arn == stored_arn) {
             (true, _) => "",
             (false, true) => "Its other settings stay. Dead letters need a redrive.",
-            (false, false) => NEW_ARN_WARNING,
+            (false, false) => NEW_ARN_NOTE,
         };
         Ok(outcome(dry_run, &format!("The target `{}`", target.id), "saved", consequence) + &warnings)
     };
@@ -124,8 +124,7 @@ pub(super) async fn put(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Refu
     Ok(Change::new(title, command, result, back_to(visit, back)).with_inputs(inputs))
 }
 
-const NEW_ARN_WARNING: &str = "Warning: a new ARN makes it a new target. Events that still wait for the old one are \
-                               cancelled, and the redrive of its dead letters must name it as the fallback target.";
+const NEW_ARN_NOTE: &str = "The events that still wait go to the new ARN, unless a warning says that they are dropped.";
 const TEMPLATE_HINT: &str = "Write `{\"item\": <item>}` to get valid JSON for any value. Inside quotes, as in \
                              `\"sold: <item>\"`, a value is not escaped, so a quote in it breaks the JSON. Only the \
                              syntax is checked here: after saving, the dry run of a test event shows the output.";

@@ -82,7 +82,7 @@ pub(super) fn take(
 /// Lists all queues, and the targets that have references.
 fn holders(rows: &dyn Read, view: &View) -> Result<Vec<(AccountId, Holder)>, Error> {
     let mut holders = Vec::from_iter(view.every_queue().map(|queue| (queue.account, Holder::Queue(queue.uid))));
-    for target in read::referenced(rows)? {
+    for target in read::targets_with_backlog(rows)? {
         holders.extend(view.lane(target).map(|lane| (acting_account(view, lane), Holder::Target(target))));
     }
     Ok(holders)
@@ -110,7 +110,7 @@ impl Sample<'_> {
                 if has_more {
                     (references, has_more) = counts.count_references(source, target, &has_time)?;
                 }
-                let first = read::refs_of(rows, target, Sequence(0), 1)?.first().map(|(sequence, _)| *sequence);
+                let first = read::first_of_backlog(rows, target, Sequence(0))?;
                 let waiting = references + read::counts(rows, target)?.followers;
                 Reading { waiting, age_ms: group.age_ms(first)?, has_more, ..Reading::default() }
             }

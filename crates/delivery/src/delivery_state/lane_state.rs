@@ -61,6 +61,7 @@ pub(super) struct LaneState {
     pub(super) untried: Scan,
     pub(super) retries: Scan,
     pub(super) newest: Newest,
+    pub(super) newest_retries: Newest,
     /// The sequence number of the last reference that this lane loaded or stored.
     pub(super) seen: Sequence,
     /// When to next check the age of references that are not in memory.
@@ -96,6 +97,7 @@ impl LaneState {
             untried: Scan::default(),
             retries: Scan::default(),
             newest: Newest::default(),
+            newest_retries: Newest::default(),
             seen: Sequence(0),
             age_from: Millis(0),
             age_cursor: Sequence(0),
@@ -228,7 +230,8 @@ impl LaneState {
     pub(super) fn remove(&mut self, sequence: Sequence) {
         self.parks.remove(&sequence);
         self.awaited.remove(&sequence);
-        self.newest.finished += usize::from(self.newest.loaded.remove(&sequence));
+        self.newest.finish(sequence);
+        self.newest_retries.finish(sequence);
         if self.held.remove(&sequence) == Some(DeliverySource::Reference) {
             self.references -= 1;
         }

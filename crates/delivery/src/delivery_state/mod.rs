@@ -240,7 +240,7 @@ impl GroupDeliveryState {
                     newest: false,
                 }));
             }
-            wanted.extend(lane_state.wants_newest(now));
+            wanted.extend(ScanKind::ALL.into_iter().filter_map(|kind| lane_state.wants_newest(kind, now)));
         });
         wanted
     }
@@ -452,6 +452,7 @@ impl GroupDeliveryState {
             }
             RetryDecision::Retry { attempts, due } => {
                 lane_state.newest.loaded.remove(&sequence);
+                lane_state.newest_retries.loaded.remove(&sequence);
                 let due_ms = due.0;
                 if let AttemptOutcome::Forbidden { scope, message, .. } = attempted {
                     lane_state.refuse(

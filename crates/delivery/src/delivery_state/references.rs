@@ -65,7 +65,7 @@ impl LaneState {
     pub(super) fn loaded(&self, kind: ScanKind) -> usize {
         match kind {
             ScanKind::Untried => self.references.saturating_sub(self.lane.retries() + self.newest.loaded.len()),
-            ScanKind::Retries => self.lane.retries(),
+            ScanKind::Retries => self.lane.retries().saturating_sub(self.newest_retries.loaded.len()),
         }
     }
 
@@ -159,7 +159,8 @@ impl LaneState {
             let over = self.loaded(kind).saturating_sub(self.references_limit(kind));
             let last =
                 self.lane.waiting_last_first().filter(|it| ScanKind::of(it) == kind && self.is_stored(it.sequence));
-            let last = last.filter(|it| !self.newest.loaded.contains(&it.sequence));
+            let is_newest = |it: Sequence| self.newest.loaded.contains(&it) || self.newest_retries.loaded.contains(&it);
+            let last = last.filter(|it| !is_newest(it.sequence));
             for pending in last.take(over).copied().collect::<Vec<_>>() {
                 self.evict(&pending);
             }

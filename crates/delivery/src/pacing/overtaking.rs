@@ -1,5 +1,5 @@
-//! Decides when a lane's newest event starts before its oldest, so that a burst of events that time out does not hold up
-//! those behind it.
+//! Decides when a lane's newest event starts before its oldest, so that events that time out or always fail do not hold
+//! up those behind them.
 //!
 //! While the oldest events keep failing, the two ends take turns. Each answer to a newest event earns another turn.
 
@@ -14,7 +14,7 @@ pub(super) const SLOW_FAILURE_MS: u64 = 100;
 /// After this many newest events in a row the oldest one starts, because the target may take it by now.
 const MOST_IN_A_ROW: u32 = 64;
 
-/// The turns of a lane's first attempts. Retries take no part.
+/// The turns of a lane's first attempts, or of its retries.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Overtaking {
     /// Costly failures since the target last answered an event that started in order.

@@ -12,6 +12,7 @@ impl LanePacer {
         (self.breaker, self.quiet_until) = (Breaker::default(), Millis(0));
         self.budget.refill();
         self.overtaking.stop();
+        self.retry_overtaking.stop();
         self.outdated = self.open.keys().copied().collect();
         self.waiting.make_due(Millis(0), |pending| pending.attempts > 0);
     }

@@ -1,7 +1,8 @@
 //! Limits a lane's retries, so that events that keep failing neither flood the target nor delay other events.
 //!
-//! Each retry costs a token. Successes earn tokens, and without any a few retries a second still start. Retries also
-//! yield to first attempts, unless retries have been succeeding.
+//! An event's first retry is free, so it never waits for those of other events. Each later one costs a token. Successes
+//! earn tokens, and without any a few retries a second still start. Retries also yield to first attempts, unless
+//! retries have been succeeding.
 
 use bascule_model::time::Millis;
 
@@ -41,17 +42,29 @@ impl RetryBudget {
         self.trusted == 0 && (self.in_flight > 0 || now < self.next_turn)
     }
 
-    /// Returns when the next retry may start, or `None` until one ends. The lane may have `open_limit` attempts.
-    pub(super) fn allows_at(&self, open_limit: usize) -> Option<Millis> {
+    /// Returns when a retry after `attempts` may start, or `None` until one ends. The lane may have `open_limit` attempts.
+    pub(super) fn allows_at(&self, attempts: u32, open_limit: usize) -> Option<Millis> {
         let has_room = self.trusted > 0 || self.in_flight < (open_limit / 2).max(1);
-        has_room.then(|| if self.tokens > 0 { Millis(0) } else { self.last_start.plus(SLOW_RETRY_MS) })
+        has_room.then(|| {
+            if self.tokens > 0 || self.is_free(attempts, open_limit) {
+                Millis(0)
+            } else {
+                self.last_start.plus(SLOW_RETRY_MS)
+            }
+        })
     }
 
-    pub(super) const fn started(&mut self, now: Millis) {
-        self.tokens = self.tokens.saturating_sub(1);
+    /// Only a few are free at a time, because retries that time out would take the room of new events.
+    const fn is_free(&self, attempts: u32, open_limit: usize) -> bool {
+        attempts == 1 && self.in_flight <= open_limit / 8
+    }
+
+    pub(super) const fn started(&mut self, attempts: u32, open_limit: usize, now: Millis) {
+        if !self.is_free(attempts, open_limit) {
+            (self.tokens, self.last_start) = (self.tokens.saturating_sub(1), now);
+        }
         self.trusted = self.trusted.saturating_sub(1);
         self.in_flight += 1;
-        self.last_start = now;
     }
 
     /// Records that a retry is no longer in flight, whatever its outcome.

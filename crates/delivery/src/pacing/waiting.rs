@@ -63,9 +63,10 @@ impl Waiting {
         self.queues[0].values().next()
     }
 
-    /// Returns the newest event whose first attempt is due.
-    pub(super) fn newest_untried(&self, now: Millis) -> Option<Sequence> {
-        self.places.iter().rfind(|(_, (queue, due))| *queue == 0 && *due <= now).map(|(sequence, _)| *sequence)
+    /// Returns the newest event whose retry, or whose first attempt, is due.
+    pub(super) fn newest_due(&self, is_retry: bool, now: Millis) -> Option<Sequence> {
+        let newest = self.places.iter().rfind(|(_, (queue, due))| (*queue > 0) == is_retry && *due <= now);
+        newest.map(|(sequence, _)| *sequence)
     }
 
     /// Returns the due retry that has failed least, or else the retry that is due first.

@@ -124,7 +124,8 @@ fn backlog(
     has_time: HasTime<'_>,
 ) -> Result<TargetBacklog, Error> {
     let first = read::refs_of(rows, it.target, Sequence(0), COUNT_CHUNK_ROWS)?;
-    let oldest = first.first().map(|(sequence, _)| read::event(rows, *sequence)).transpose()?.flatten();
+    let oldest = read::first_of_backlog(rows, it.target, Sequence(0))?;
+    let oldest = oldest.map(|sequence| read::event(rows, sequence)).transpose()?.flatten();
     // After a restart or a leader change, only parked deliveries still show that the target failed.
     let failed = first.iter().rev().find(|(_, row)| row.attempts > 0 && !row.fault.is_empty());
     let parked = references(rows, it.target, referenced, has_time)?;

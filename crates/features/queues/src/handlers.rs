@@ -34,7 +34,7 @@ use bascule_api::v1::{
 use bascule_authz::entrance::{Destination, Sender};
 use bascule_handlers::in_use::DeletedResource;
 use bascule_handlers::page::Page;
-use bascule_handlers::{ApiService, data_keys, key_lookup, policies, request_fields, tags};
+use bascule_handlers::{ApiService, data_keys, discards, key_lookup, policies, request_fields, tags};
 use bascule_ingress::routes::{RequestHandler, StreamHandler};
 use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Answer, Authorized, Incoming, RequestStream, ResponseStream, Validated};
@@ -248,7 +248,10 @@ impl Handlers {
         let name = QueueName::parse(queue.local_name(scope, permit.account(), Noun::Queue)?).map_err(errors::fault)?;
         let arn = Arn::queue(&scope.of_account(permit.account()), &name);
         let deleted = DeletedResource::Target(arn.clone());
-        let warnings = deleted.warnings(&view, &arn, "Queue", name.as_str(), self.services.clock.wall()).await;
+        let mut warnings = deleted.warnings(&view, &arn, "Queue", name.as_str(), self.services.clock.wall()).await;
+        if let Some(queue) = view.queue(permit.account(), name.as_str()) {
+            warnings.extend(discards::of_queue(&self.services, queue).await);
+        }
         let kind = Kind::DeleteQueue(ByName { name: name.as_str().to_owned() });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         Ok(DeleteQueueResponse { warnings, control_index: changed.index.0 })
@@ -261,13 +264,18 @@ impl Handlers {
         let (permit, (queue, validate_only)) = validated.into_parts();
         // The queue may just have been created again through another node.
         let view = self.services.view(false).await?;
-        let queue = ApiService::find_queue(&view, &permit, &queue)?.uid;
-        if let Some(group) = self.services.leaders.groups().first().copied().filter(|_| !validate_only) {
+        let found = ApiService::find_queue(&view, &permit, &queue)?;
+        if validate_only {
+            let deleted_message_count = discards::messages(&self.services, &found).await.total;
+            return Ok(PurgeQueueResponse { deleted_message_count, control_index: view.index.0 });
+        }
+        let queue = found.uid;
+        if let Some(group) = self.services.leaders.groups().first().copied() {
             // Leaders purge without this call's record, so replicate it on its own. It is already on this node's disk.
             let _ = self.services.propose.shard(group, None, Vec::new()).await;
         }
         let mut deleted_message_count = 0;
-        for group in self.services.leaders.groups().into_iter().filter(|_| !validate_only) {
+        for group in self.services.leaders.groups() {
             let mut mark = None;
             loop {
                 let purged = self.services.leaders.purge(group, queue, mark).await;

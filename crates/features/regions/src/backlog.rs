@@ -19,7 +19,7 @@ pub async fn of(view: &View, leaders: &dyn LeaderQueries, region: &str, now: Mil
     sum(&forwarders::backlogs(view, leaders, region).await, now)
 }
 
-/// Names the forwarders to `region` that are paused or forbidden. They make no attempts, so no error shows them.
+/// Names the forwarders to `region` that are paused or forbidden, or whose bus's key is disabled. No error names that.
 #[must_use]
 pub fn held_forwarders(view: &View, region: &str, now: Millis) -> Vec<String> {
     let lanes = view.lanes_from(Uid(0));
@@ -28,7 +28,7 @@ pub fn held_forwarders(view: &View, region: &str, now: Millis) -> Vec<String> {
         let why = match authorization::permission(view, lane, now) {
             DeliveryPermission::Never(refused) => refused.public_reason,
             _ if lane.paused => "it is paused; resume it with `bascule target resume`".to_owned(),
-            _ => return None,
+            _ => format!("the bus's {}", view.keys.key_of(lane.bus)?.check_enabled().err()?),
         };
         let (id, rule) = (lane.target.id.as_str(), rule_arn(view, lane)?);
         Some(format!("events for target `{id}` of `{rule}` wait: {why}"))

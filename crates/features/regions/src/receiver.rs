@@ -209,9 +209,12 @@ fn outcome(stored: Result<Transferred, EntryError>) -> EventOutcome {
             Err(refusal(RefusalCode::BelowFloor, message))
         }
         Ok(stored) => Ok(stored),
-        Err(error @ (EntryError::Refused(_) | EntryError::TooManyCombinations | EntryError::TooManyMatches { .. })) => {
-            Err(refusal(RefusalCode::InvalidEvent, format!("the receiver refuses the event: {error}")))
-        }
+        Err(
+            error @ (EntryError::Refused(_)
+            | EntryError::TokenReused(_)
+            | EntryError::TooManyCombinations
+            | EntryError::TooManyMatches { .. }),
+        ) => Err(refusal(RefusalCode::InvalidEvent, format!("the receiver refuses the event: {error}"))),
         Err(error) => Err(unavailable(&error)),
     }
 }

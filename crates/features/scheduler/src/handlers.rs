@@ -157,7 +157,7 @@ impl Handlers {
     ) -> Result<(ScheduleSpec, Vec<Warning>), Refusal> {
         Services::require_feature(view, Feature::Scheduler)?;
         let scope = Services::cluster(view)?.scope.of_account(permit.account());
-        let (mut spec, target) = forms::from_api(&input.given, &scope)?;
+        let (mut spec, target) = forms::from_api(view, &input.given, &scope)?;
         let group = Arn::parse("GroupName", &SCHEDULE_GROUP.arn_of(&scope, split(&input.name).0));
         let old = view.schedule(permit.account(), &input.name).map(|old| spec_of(old)).transpose()?;
         if spec.timing().has_newer_spelling() {

@@ -320,7 +320,9 @@ impl CallAudit {
     pub fn finish(&self, result: Result<&dyn Any, &mut Refusal>) {
         let succeeded = result.is_ok();
         match result.map(|response| (response, outcome::failed_entries(response))) {
-            Ok((response, None)) => self.succeed(outcome::generated_ids(response)),
+            Ok((response, None)) => {
+                self.succeed(outcome::generated_ids(response).or_else(|| outcome::discarded(response)))
+            }
             Ok((_, Some(failure))) => {
                 if failure.is_partial {
                     self.succeed(None);

@@ -12,6 +12,8 @@ use bascule_model::fault::Fault;
 
 use crate::audit::facts::clean;
 
+/// The code of a warning about the events or messages that a change discards.
+pub const DISCARDS_DATA: &str = "DISCARDS_DATA";
 const ENTRIES_LIMIT_COUNT: usize = 100;
 
 /// Why a call, or some of its entries, failed.
@@ -81,6 +83,21 @@ fn failure<'a>(mut entries: impl Iterator<Item = (&'a str, Option<&'a str>)> + C
         is_partial: entries.any(|(code, _)| code.is_empty()),
         ..Failure::new(Reason::from_name(code).unwrap_or(Reason::Internal), "")
     })
+}
+
+/// Returns what a change says about the events or messages that it discards.
+pub(super) fn discarded(response: &dyn Any) -> Option<String> {
+    if let Some(response) = response.downcast_ref::<v1::PurgeQueueResponse>() {
+        return Some(json!({"deletedMessageCount": response.deleted_message_count}).to_string());
+    }
+    let warnings = None
+        .or_else(|| Some(&response.downcast_ref::<v1::RemoveTargetsResponse>()?.warnings))
+        .or_else(|| Some(&response.downcast_ref::<v1::PutTargetsResponse>()?.warnings))
+        .or_else(|| Some(&response.downcast_ref::<v1::DeleteQueueResponse>()?.warnings))
+        .or_else(|| Some(&response.downcast_ref::<v1::UpdateQueueResponse>()?.warnings))?;
+    let texts: Vec<_> =
+        warnings.iter().filter(|it| it.warning_code == DISCARDS_DATA).map(|it| &it.warning_message).collect();
+    (!texts.is_empty()).then(|| json!({"discarded": texts}).to_string())
 }
 
 /// Returns the id of a credential that the call created, so that its later use can be traced back to the call.

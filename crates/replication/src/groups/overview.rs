@@ -13,6 +13,7 @@ use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_statemachine::shard::archive_check::ArchiveReport;
 
+use crate::clocks::ClockReading;
 use crate::groups::Groups;
 use crate::limits::{PEER_INFO_TTL_MS, QUERY_LIMIT_MS, REPLICAS_COUNT};
 use crate::peer_table::PeerInfo;
@@ -73,7 +74,14 @@ impl Groups {
         let rows = topology.nodes.iter().filter(|row| row.state != NodeState::Gone).map(|row| row.id);
         // Include this node even if it has no row yet.
         let nodes: BTreeSet<NodeId> = rows.chain([self.node]).collect();
-        let status = |node: NodeId| (node, self.node_status(node, known.get(&node)));
+        let own = ClockReading { wall: self.clock.wall(), boot: self.clock.boot() };
+        // The wrong clock is the one that differs from the majority, which can be this node's.
+        let own_ahead_ms =
+            self.agreed_time(own).and_then(|agreed| own.wall.0.checked_signed_diff(agreed.0)).unwrap_or(0);
+        let status = |node: NodeId| {
+            let seen = self.node_status(node, known.get(&node));
+            (node, NodeStatus { clock_ahead_ms: seen.clock_ahead_ms.map(|ms| ms.saturating_add(own_ahead_ms)), ..seen })
+        };
         let upgrade = self.upgrade_status(&topology);
         Ok(Status { seen_from: self.node, groups, nodes: nodes.into_iter().map(status).collect(), upgrade })
     }

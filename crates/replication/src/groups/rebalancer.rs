@@ -77,7 +77,7 @@ impl Groups {
     }
 
     /// The shard groups, ascending.
-    pub(super) fn shard_ids(&self) -> Vec<GroupId> {
+    pub(crate) fn shard_ids(&self) -> Vec<GroupId> {
         self.shards.keys().copied().collect()
     }
 

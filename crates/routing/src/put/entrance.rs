@@ -13,7 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use bascule_authz::permit::PermittedBus;
-use bascule_model::event::Entry;
+use bascule_model::event::{Entry, EntryRefusal};
 use bascule_model::id::{ArrivalId, EventId};
 use bascule_model::trace::{Span, TraceContext};
 use bascule_model::uid::Uid;
@@ -22,12 +22,13 @@ use bascule_statemachine::codec::shard::{Event, OrderStamp, Origin, Stamp, Token
 use bascule_statemachine::level::Feature;
 use bascule_view::{Bus, Lane, Rule, View, rule_stamp};
 
-use super::{EventPublisher, audit};
+use super::{EventPublisher, audit, keys};
 use crate::archiving::{self, MatchedArchives};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
 use crate::event_tail::AcceptedEvent;
 use crate::event_text::EventText;
+use crate::limits::ENCODED_EVENT_LIMIT_BYTES;
 use crate::payload_crypto::FrameBinding;
 use crate::stamp::{self, MatchInput};
 use crate::steps::EventKey;
@@ -89,6 +90,17 @@ impl Content<'_> {
         }
         payload
     }
+}
+
+/// An entry within the limit of a call can exceed this one, because a character that JSON escapes takes up to six bytes.
+fn check_encoded_size(bytes: usize) -> Result<(), EntryRefusal> {
+    if bytes <= ENCODED_EVENT_LIMIT_BYTES {
+        return Ok(());
+    }
+    let reason = format!(
+        "the event has {bytes} bytes as JSON, with its characters escaped, and may have {ENCODED_EVENT_LIMIT_BYTES}."
+    );
+    Err(EntryRefusal::argument("Entry", &reason))
 }
 
 fn has(view: &View, feature: Feature) -> bool {
@@ -172,7 +184,7 @@ impl Admitted {
 
     /// Takes its event. If it matched no rule, returns one without targets, so that its token can still be stored.
     pub(super) fn take_event(&mut self) -> Event {
-        let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), targets: Vec::new() });
+        let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), ..OrderStamp::default() });
         self.event.take().unwrap_or_else(|| Event {
             event_id: Bytes::copy_from_slice(&self.key.id.0),
             arrival_id: Bytes::copy_from_slice(&self.key.arrival.0),
@@ -272,6 +284,7 @@ impl EventPublisher {
         }
         let payload = content.into_payload(view, admitted.span.as_ref());
         if let Some(stamp) = archives.add_to(stamp, view, &payload.body) {
+            check_encoded_size(payload.body.len()).map_err(|refusal| NotAdmitted::Matching(refusal.into()))?;
             let violation = admitted.invalid.clone().map(|Invalid { mode, stored: message, .. }| {
                 let is_unlimited = has(view, Feature::DeadLettersUnlimited);
                 Box::new(ViolationStamp { message, is_quarantined: mode == Mode::Quarantine, is_unlimited })
@@ -321,10 +334,8 @@ impl EventPublisher {
     ) -> Result<Event, EntryError> {
         let uid = bus.uid;
         // Every event passes here, so one that is replayed or sent again also goes to the end of its key's line.
-        let order = self.key_mac(uid, (payload.ordering_account, &payload.ordering_key)).map(|key| {
-            Box::new(OrderStamp { key: key.to_vec().into(), targets: rule_stamp::ordered_targets(view, &stamp.rules) })
-        });
-        let stamp = Stamp { order, ..stamp };
+        let key = self.key_mac(uid, (payload.ordering_account, &payload.ordering_key));
+        let stamp = Stamp { order: key.map(|key| Box::new(keys::order_stamp(view, key, &stamp.rules))), ..stamp };
         let place = FrameBinding::of_stamp(uid, id, &stamp);
         let archive_keys = archiving::own_keys(view, &stamp);
         let frame = self.crypto.encrypt_for(view, (bus.key, &archive_keys), place, payload).await?;

@@ -56,8 +56,6 @@ pub struct ForwardedEvent {
     pub event: EventId,
     /// The arrival id on the destination bus, which is the same in each repeat.
     pub arrival: ArrivalId,
-    /// The number of hops between buses within a region so far.
-    pub hops: u32,
     /// The event.
     pub payload: Payload,
 }
@@ -70,10 +68,9 @@ impl EventPublisher {
     /// Fails if the event was not stored. After [`EntryError::Unknown`] it may have been.
     pub async fn hop(&self, view: &View, hop: Hop) -> Result<(), EntryError> {
         let (bus, identity) = (destination(view, hop.bus)?, (hop.event, hop.arrival, hop.hops));
-        let content = Content::Written(keys::with_key(&bus, hop.payload)?);
-        let mut batch = [self.admit(view, bus, identity, content, Audience::All).await?];
+        let mut batch = [self.admit_forwarded(view, bus, identity, hop.payload).await?];
         // A proposal whose outcome was unknown could otherwise store the event again, behind its successor.
-        if batch[0].order.is_some() && batch[0].event.is_some() {
+        if batch[0].order.is_some() && batch[0].event.is_some() && batch[0].token.is_none() {
             batch[0].token = Some(Box::new(token(bus.uid, hop.event, hop.arrival.0, DELIVERY_TOKEN_KEPT_MS)));
         }
         self.store(view, &hop.origin, &mut batch, Placement::AnyGroup(EventOrigin::Delivery)).await?;
@@ -100,12 +97,9 @@ impl EventPublisher {
         }
         let mut results = Vec::with_capacity(events.len());
         let (mut positions, mut batch) = (Vec::new(), Vec::new());
-        for ForwardedEvent { sequence, event, arrival, hops, payload } in events {
-            let admitted = async {
-                let content = Content::Written(keys::with_key(&bus, payload)?);
-                Ok(self.admit(view, bus, (event, arrival, hops), content, Audience::All).await?)
-            };
-            match admitted.await {
+        for ForwardedEvent { sequence, event, arrival, payload } in events {
+            // Each region counts its own hops.
+            match self.admit_forwarded(view, bus, (event, arrival, 0), payload).await {
                 Ok(admitted) => {
                     positions.push(results.len());
                     results.push(Ok(admitted.outcome));
@@ -130,6 +124,21 @@ impl EventPublisher {
             results[position] = admitted.result();
         }
         Ok(results)
+    }
+
+    /// Admits an event with the ordering key and the client token that the bus takes from it.
+    async fn admit_forwarded(
+        &self,
+        view: &View,
+        bus: PermittedBus<'_>,
+        identity: (EventId, ArrivalId, u32),
+        payload: Payload,
+    ) -> Result<Admitted, EntryError> {
+        let payload = keys::with_key(&bus, payload)?;
+        let token = self.forwarded_token(view, &bus, (&payload, identity.0))?;
+        let mut admitted = self.admit(view, bus, identity, Content::Written(payload), Audience::All).await?;
+        admitted.token = token;
+        Ok(admitted)
     }
 }
 

@@ -1,17 +1,22 @@
 //! Finds the ordering key and the client token of an event, and replaces them with MACs.
 
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
+use bascule_authz::target_authz::acting_account;
 use bascule_keyring::mac::IndexKey;
 use bascule_model::event::{Entry, EntryRefusal};
 use bascule_model::id::{self, EventId};
 use bascule_model::name::AccountId;
-use bascule_model::order::{DEDUPLICATION_DEFAULT_SECONDS, check_key};
+use bascule_model::order::{DEDUPLICATION_DEFAULT_SECONDS, check_key, key_of_text};
+use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::Token;
+use bascule_statemachine::codec::shard::{OrderStamp, Token};
 use bascule_statemachine::level::Feature;
 use bascule_view::key_path::{KeyPath, cloud_attribute};
 use bascule_view::transform::Path;
-use bascule_view::{Bus, View};
+use bascule_view::{Bus, Lane, View, rule_stamp};
 
 use super::entrance::{Admitted, token};
 use super::{EventPublisher, find_bus};
@@ -19,6 +24,7 @@ use crate::envelope::Envelope;
 use crate::error::EntryError;
 
 const KEY: &str = "OrderingKey";
+const TOKEN: &str = "ClientToken";
 
 /// An entry of a call that was not stored, and so holds back the later entries of its key.
 #[derive(Debug, Clone, Copy)]
@@ -28,7 +34,7 @@ pub struct FailedKey {
     is_temporary: bool,
 }
 
-/// Returns what the entry gives for `field`, or else the value at the bus's path.
+/// Returns what the entry gives for `field`, or else the text at the bus's path.
 fn value_of(
     view: &View,
     (field, given): (&'static str, &str),
@@ -42,12 +48,11 @@ fn value_of(
     if view.has(Feature::Ordering) { Ok(Some(given.to_owned())) } else { Err(EntryError::NeedsUpgrade(field)) }
 }
 
+/// Returns the text at a path. An empty text counts as none.
 fn value_at(field: &str, path: &KeyPath, event: &str) -> Result<Option<String>, EntryError> {
     let refused =
         |why| EntryRefusal::argument(field, &format!("the bus takes it from `{}`, and {why}.", path.as_str()));
-    let found = path.find(event).map_err(refused)?;
-    found.as_deref().map_or(Ok(()), check_key).map_err(refused)?;
-    Ok(found)
+    Ok(path.find(event).map_err(refused)?.filter(|text| !text.is_empty()))
 }
 
 /// Gives a new event of `account` its ordering key, if it has one.
@@ -58,15 +63,13 @@ pub(super) fn set_key(
     envelope: &mut Envelope<'_>,
 ) -> Result<(), EntryError> {
     let entry = envelope.entry();
-    // This attribute is a key only by default, so an invalid one is ignored instead of failing the event.
     let partition = || {
-        cloud_attribute(&entry.resources, "ce:partitionkey")
-            .filter(|key| check_key(key).is_ok() && view.has(Feature::Ordering))
-            .map(str::to_owned)
+        let text = cloud_attribute(&entry.resources, "ce:partitionkey")?;
+        let feature = if check_key(text).is_ok() { Feature::Ordering } else { Feature::PartitionKeysOfAnyText };
+        view.has(feature).then(|| text.to_owned())
     };
-    if let Some(key) =
-        value_of(view, (KEY, &entry.ordering_key), bus.ordering_key_path.as_ref(), envelope)?.or_else(partition)
-    {
+    let text = value_of(view, (KEY, &entry.ordering_key), bus.ordering_key_path.as_ref(), envelope)?.or_else(partition);
+    if let Some(key) = text.as_deref().and_then(key_of_text) {
         envelope.set_ordering_key(account.number(), key);
     }
     Ok(())
@@ -79,11 +82,30 @@ pub(super) fn with_key(bus: &Bus, payload: Payload) -> Result<Payload, EntryErro
         return Ok(payload);
     };
     let event = std::str::from_utf8(&payload.body).unwrap_or_default();
-    if let Some(key) = value_at(KEY, path, event)? {
+    if let Some(key) = value_at(KEY, path, event)?.as_deref().and_then(key_of_text) {
         let account = || Path::parse("$.account").ok()?.find_in(event)?.trim_matches('"').parse().ok();
         (payload.ordering_account, payload.ordering_key) = (account().unwrap_or_default(), key);
     }
     Ok(payload)
+}
+
+/// Returns the part of a match stamp that keeps an event with this key in order at the ordered targets of these rules.
+pub(super) fn order_stamp(view: &View, key: [u8; 16], rules: &[u64]) -> OrderStamp {
+    let lanes = rule_stamp::ordered_targets(view, rules);
+    let named = lanes.iter().filter(|_| view.has(Feature::DestinationOrder));
+    OrderStamp {
+        key: key.to_vec().into(),
+        targets: lanes.iter().map(|lane| lane.uid.0).collect(),
+        destinations: named.map(|lane| destination_number(view, lane)).collect(),
+    }
+}
+
+/// The account is part of the number, so that no account can hold back another's events with a target that fails.
+fn destination_number(view: &View, lane: &Lane) -> u64 {
+    const ABOVE_UIDS: u64 = 1 << 63;
+    let (account, arn) = (acting_account(view, lane).number(), lane.target.arn.canonical().to_string());
+    let hash = id::hash("destination", &[&account.to_be_bytes(), arn.as_bytes()]);
+    u128::from_be_bytes(hash) as u64 | ABOVE_UIDS
 }
 
 /// Withholds the events that follow a failed one with the same key. `earlier` are the call's other failed entries.
@@ -187,19 +209,83 @@ impl EventPublisher {
         (envelope, id): (&Envelope<'_>, EventId),
     ) -> Result<Option<Box<Token>>, EntryError> {
         let entry = envelope.entry();
-        let Some(text) =
-            value_of(view, ("ClientToken", &entry.client_token), bus.client_token_path.as_ref(), envelope)?
-        else {
+        let Some(text) = value_of(view, (TOKEN, &entry.client_token), bus.client_token_path.as_ref(), envelope)? else {
             return Ok(None);
         };
-        let scope = id::hash("client token", &[&entry.source, envelope.ordering_key().1, &text].map(str::as_bytes));
-        let time = entry.time.map_or(u64::MAX, |time| time.0).to_be_bytes();
-        let mut content = vec![&scope[..], &time, entry.detail_type.as_bytes(), entry.detail.as_bytes()];
-        content.extend(entry.resources.iter().map(String::as_bytes));
+        let content = TokenContent {
+            source: &entry.source,
+            ordering_key: envelope.ordering_key().1,
+            time: entry.time,
+            detail_type: &entry.detail_type,
+            detail: &entry.detail,
+            resources: &entry.resources,
+        };
+        Ok(Some(self.token_of((bus, id), &account.to_string(), &text, &content)))
+    }
+
+    /// Returns the token that a bus takes from an event of another bus, region or schedule. The event's time is left
+    /// out, because it no longer shows whether the publisher gave it.
+    pub(super) fn forwarded_token(
+        &self,
+        view: &View,
+        bus: &Bus,
+        (payload, id): (&Payload, EventId),
+    ) -> Result<Option<Box<Token>>, EntryError> {
+        let Some(path) = bus.client_token_path.as_ref().filter(|_| view.has(Feature::ForwardedTokens)) else {
+            return Ok(None);
+        };
+        let text = std::str::from_utf8(&payload.body).unwrap_or_default();
+        let Some(value) = value_at(TOKEN, path, text)? else { return Ok(None) };
+        let event: WrittenEvent<'_> = serde_json::from_str(text)
+            .map_err(|_| EntryError::Internal("a forwarded event has no valid envelope".to_owned()))?;
+        // Another region has its own accounts, which must not use up the tokens of those here.
+        let is_local = view.cluster.as_ref().is_some_and(|cluster| cluster.scope.region() == event.region);
+        let mut publisher = if is_local { event.account } else { format!("{}:{}", event.region, event.account) };
+        // A replay is meant to repeat events.
+        publisher.extend(event.replay_name.map(|name| format!("/{name}")));
+        let content = TokenContent {
+            source: &event.source,
+            ordering_key: &payload.ordering_key,
+            time: None,
+            detail_type: &event.detail_type,
+            detail: event.detail.get(),
+            resources: &event.resources,
+        };
+        Ok(Some(self.token_of((bus, id), &publisher, &value, &content)))
+    }
+
+    fn token_of(&self, (bus, id): (&Bus, EventId), publisher: &str, text: &str, of: &TokenContent<'_>) -> Box<Token> {
+        let scope = id::hash("client token", &[of.source, of.ordering_key, text].map(str::as_bytes));
+        let time = of.time.map_or(u64::MAX, |time| time.0).to_be_bytes();
+        let mut content = vec![&scope[..], &time, of.detail_type.as_bytes(), of.detail.as_bytes()];
+        content.extend(of.resources.iter().map(String::as_bytes));
         let content = self.index_key().content(&id::hash("entry", &content)).to_vec().into();
         let seconds =
             if bus.deduplication_seconds == 0 { DEDUPLICATION_DEFAULT_SECONDS } else { bus.deduplication_seconds };
-        let name = self.index_key().token(&account.to_string(), &scope);
-        Ok(Some(Box::new(Token { content, ..token(bus.uid, id, name, u64::from(seconds) * 1_000) })))
+        let name = self.index_key().token(publisher, &scope);
+        Box::new(Token { content, ..token(bus.uid, id, name, u64::from(seconds) * 1_000) })
     }
+}
+
+/// What must be equal in two events with the same token.
+struct TokenContent<'a> {
+    source: &'a str,
+    ordering_key: &'a str,
+    time: Option<Millis>,
+    detail_type: &'a str,
+    detail: &'a str,
+    resources: &'a [String],
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "kebab-case")]
+struct WrittenEvent<'a> {
+    account: String,
+    region: String,
+    source: String,
+    detail_type: String,
+    resources: Vec<String>,
+    replay_name: Option<String>,
+    #[serde(borrow)]
+    detail: &'a RawValue,
 }

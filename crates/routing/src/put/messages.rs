@@ -2,7 +2,7 @@
 
 use bascule_authz::permit::Permit;
 use bascule_keyring::context::RecordKind;
-use bascule_model::id::{self, EventId};
+use bascule_model::id::{self, DeliveryId, EventId};
 use bascule_model::name::AccountId;
 use bascule_model::order::DEDUPLICATION_DEFAULT_SECONDS;
 use bascule_model::uid::{GroupId, Uid};
@@ -76,8 +76,9 @@ impl EventPublisher {
             let group = self.key_mac(Uid(0), (queue.account.number(), &payload.message_group_id)).unwrap_or_default();
             let scope: &[u8] = if queue.deduplicates_per_group { &group } else { &[] };
             // A sender must not be able to suppress a delivery by using its id first.
+            let has_delivery_id = bus.is_some() && payload.deduplication_id == DeliveryId(id.0).to_string();
             let (label, kept_ms) =
-                if bus.is_some() { ("delivery", DELIVERY_TOKEN_KEPT_MS) } else { ("message", DEDUPLICATION_MS) };
+                if has_delivery_id { ("delivery", DELIVERY_TOKEN_KEPT_MS) } else { ("message", DEDUPLICATION_MS) };
             let name = id::hash(label, &[scope, payload.deduplication_id.as_bytes()]);
             let token = self.account_token(view, (queue.account, queue.uid), &name, kept_ms);
             message.token = Some(Box::new(Token { event_id: message.id.clone(), ..token }));

@@ -12,6 +12,7 @@ use super::entrance::Admitted;
 use super::proposal::EventOrigin;
 use super::store::Placement;
 use crate::limits::OWN_TOKENS_LIMIT_COUNT;
+use crate::quotas::Store;
 
 impl EventPublisher {
     /// Withholds the events that have no room, and gives a token its share.
@@ -66,7 +67,7 @@ impl EventPublisher {
         view.iam.account_count() < 2
             || view
                 .account_here(&lane.target.arn)
-                .is_none_or(|to| self.quotas.check_delivery(view, lane.bus, to).is_ok())
+                .is_none_or(|to| self.quotas.check_delivery(view, lane.bus, to, Store::Queues).is_ok())
     }
 }
 

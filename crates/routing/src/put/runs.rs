@@ -7,8 +7,11 @@
 //! a recorded run, and tells the group at which control index that run was recorded. The group then refuses runs that
 //! were decided before this index, such as those of a paused former leader. This needs no clock.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use serde::Deserialize;
+use serde_json::value::RawValue;
 
 use bascule_authz::permit::Permit;
 use bascule_model::arn::Scope;
@@ -23,6 +26,7 @@ use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_statemachine::codec::control::schedules::{SCHEDULE_KIND, ScheduleSpec};
 use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
 use bascule_statemachine::codec::shard::{Origin, OriginKind, Token};
+use bascule_statemachine::level::Feature;
 use bascule_view::{Schedule, View, group_selector, schedule_bus_uid};
 
 use super::entrance::{Audience, Content};
@@ -105,6 +109,9 @@ impl EventPublisher {
         if rule.targets.values().any(|lane| lane.target.local_arn().is_some_and(|arn| arn.service() == "sqs")) {
             set_attempt_number(&mut payload, 1);
         }
+        if !(view.has(Feature::DeliveryDeduplication) && rule.targets.values().any(|lane| lane.target.is_fifo())) {
+            payload.deduplication_id.clear();
+        }
         let content = Content::Written(payload);
         let mut batch = [self.admit(view, bus, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?];
         let placement = Placement::Once(token.group, token.replacing(obsolete));
@@ -115,6 +122,12 @@ impl EventPublisher {
 
 fn schedule_arn(scope: &Scope, name: &str) -> String {
     format!("arn:{}:scheduler:{}:{}:{SCHEDULE_KIND}/{name}", scope.partition(), scope.region(), scope.account())
+}
+
+/// Returns the `MessageDeduplicationId` in the input of a universal target, or nothing.
+fn own_deduplication_id(spec: &ScheduleSpec) -> String {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(&spec.universal_input).unwrap_or_default();
+    members.get("MessageDeduplicationId").and_then(|id| serde_json::from_str(id.get()).ok()).unwrap_or_default()
 }
 
 /// Builds the payload of a run. Only the number of the attempt is left to fill in.
@@ -155,6 +168,8 @@ fn payload(spec: &ScheduleSpec, scope: &Scope, arn: &str, id: EventId, due: Mill
         body: body.into(),
         run_event: own(detail)?.into(),
         attributes: attributes.collect(),
+        // Every attempt must have the same id.
+        deduplication_id: fill(&own_deduplication_id(spec)).replace(ATTEMPT_NUMBER, "1"),
         ..Payload::default()
     })
 }

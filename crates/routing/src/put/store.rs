@@ -18,7 +18,7 @@ use super::entrance::{Admitted, Transferred};
 use super::keys::{self, FailedKey};
 use super::proposal::{EventOrigin, group_for_key, unexpected};
 use crate::error::EntryError;
-use crate::limits::PUT_OVERHEAD_LIMIT_BYTES;
+use crate::limits::{ENCODED_EVENT_LIMIT_BYTES, PUT_OVERHEAD_LIMIT_BYTES};
 use crate::quotas::Exceeded;
 
 /// How a batch recognizes a repeat, and the group for its events that have no key or token of their own.
@@ -58,12 +58,34 @@ fn split<'a>(view: &View, batch: &'a mut [Admitted], placement: &Placement) -> R
     Ok(parts)
 }
 
+/// Refuses the entries of a call that no longer fit into one command, because escaping made the events grow.
+fn withhold_excess(batch: &mut [Admitted]) {
+    let mut taken = 0;
+    for admitted in batch {
+        let bytes = admitted.event.as_ref().map_or(0, |event| event.frame.len());
+        if taken == 0 || bytes == 0 || taken + bytes <= ENCODED_EVENT_LIMIT_BYTES {
+            taken += bytes;
+            continue;
+        }
+        let reason = format!(
+            "with this entry, the events of the call take {} bytes as JSON, with their characters escaped, and may \
+             take {ENCODED_EVENT_LIMIT_BYTES}. Send it in another call.",
+            taken + bytes
+        );
+        admitted.withhold(EntryRefusal::argument("Entries", &reason).into());
+    }
+}
+
 fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<Origin>) -> Kind {
     let events: Vec<Event> = part.iter_mut().map(|admitted| admitted.take_event()).collect();
     let attempt = match placement {
         Placement::Lane(_, command) => {
             let sequences = part.iter().map(|admitted| admitted.number).collect();
-            return Kind::AppendTransfer(AppendTransfer { events, sequences, origin, ..command.clone() });
+            let guard = |(position, admitted): (u32, &&mut Admitted)| {
+                Some(EventGuard { position, token: Some(admitted.token.clone()?) })
+            };
+            let guards = (0..).zip(part.iter()).filter_map(guard).collect();
+            return Kind::AppendTransfer(AppendTransfer { events, sequences, origin, guards, ..command.clone() });
         }
         Placement::Once(_, token) | Placement::OnceFromOutside(_, token) => {
             return Kind::Append(Append { events, token: Some(token.clone()), origin, guards: None });
@@ -78,6 +100,10 @@ fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<O
     Kind::Append(Append { events, token: None, origin, guards })
 }
 
+fn token_reused(admitted: &Admitted) -> EntryError {
+    EntryError::TokenReused(admitted.token.as_ref().map_or(0, |token| token.kept_ms / 1_000))
+}
+
 impl EventPublisher {
     /// Appends the events, reports the accepted ones as steps, and shows them to tails. Returns the error of a command
     /// that failed, which is also the result of its events. The commands for other groups may have succeeded.
@@ -89,6 +115,9 @@ impl EventPublisher {
         placement: Placement,
     ) -> PortFuture<'a, Result<(), EntryError>> {
         Box::pin(async move {
+            if matches!(placement, Placement::Call(..)) {
+                withhold_excess(batch);
+            }
             let placement = self.apply_quotas(view, origin, batch, placement);
             if let Placement::Call(_, failed) = &placement {
                 keys::withhold_successors(batch, failed);
@@ -153,6 +182,11 @@ impl EventPublisher {
                         TransferResult::Repeated => admitted.outcome = Transferred::Repeated,
                         TransferResult::BelowFloor => admitted.outcome = Transferred::BelowFloor,
                         TransferResult::NoRoom => admitted.reject(),
+                        TransferResult::TokenReused => {
+                            let error = token_reused(admitted);
+                            admitted.withhold(error);
+                        }
+                        TransferResult::TokensFull => admitted.withhold(self.tokens_full()),
                     }
                 }
             }
@@ -172,8 +206,7 @@ impl EventPublisher {
                     (Transferred::Repeated, EventId::from_slice(&result.id).unwrap_or_default())
             }
             StoreCode::NoRoom => admitted.reject(),
-            StoreCode::TokenReused => admitted
-                .withhold(EntryError::TokenReused(admitted.token.as_ref().map_or(0, |token| token.kept_ms / 1_000))),
+            StoreCode::TokenReused => admitted.withhold(token_reused(admitted)),
             StoreCode::TokensFull => admitted.withhold(self.tokens_full()),
             StoreCode::PredecessorFailed => {
                 let mut of_key = earlier.iter().filter(|it| it.order == admitted.order);

@@ -192,7 +192,7 @@ impl Fixture {
         for &(number, text) in events {
             let payload = Payload { body: Bytes::copy_from_slice(text.as_bytes()), ..Payload::default() };
             let (event, arrival) = (EventId([number; 16]), ArrivalId([number; 16]));
-            transfer.events.push(ForwardedEvent { sequence: number.into(), event, arrival, hops: 0, payload });
+            transfer.events.push(ForwardedEvent { sequence: number.into(), event, arrival, payload });
         }
         let results = self.publisher.transfer(&self.view, transfer, &|| may_write).await?;
         Ok(results.into_iter().map(Result::ok).collect())

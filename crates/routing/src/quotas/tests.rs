@@ -55,3 +55,22 @@ async fn bytes_count_from_their_put_until_a_later_measurement_has_ended() {
         assert_eq!(gate.check_own_work(&view, account).is_ok(), has_room);
     }
 }
+
+#[test]
+fn a_backlog_far_above_the_limit_does_not_stop_its_own_deliveries() {
+    let (mut state, view, account) = (State::default(), View::default(), AccountId::from_number(1).unwrap());
+    for (buses, queues, to_queue, to_bus) in [
+        (900, 0, true, true),
+        (800, 99, true, true),
+        // The consumer has stopped, and hops have multiplied the events.
+        (900, 100, false, false),
+        (899, 0, true, true),
+        (50, 149, true, true),
+        (50, 150, false, true),
+    ] {
+        let usage = AccountUsage { bytes: [buses, queues, 0, 0, 0], disk_share: Some(100), ..AccountUsage::default() };
+        state.usage = Arc::new(Usage { accounts: [(account, usage)].into(), ..Usage::default() });
+        let allowed = [Store::Queues, Store::Buses].map(|to| state.check_own_delivery(&view, account, to).is_ok());
+        assert_eq!(allowed, [to_queue, to_bus], "{buses} {queues}");
+    }
+}

@@ -9,7 +9,7 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::limits::TARGETS_CALL_LIMIT_ENTRIES;
 use bascule_model::name::TargetId;
-use bascule_model::target::Route;
+use bascule_model::target::{Route, may_redirect};
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{DestinationRow, ResourceRow, TargetRow};
@@ -43,7 +43,7 @@ pub(super) fn put(ctx: &mut CommandContext<'_, '_>, put: &wire::PutTargets) -> R
         return Err(Fault::limit("targets per rule", count, max).into());
     }
     for (old, target) in rows {
-        store(ctx, row.uid, old, target)?;
+        store(ctx, (row.uid, row.account), old, target)?;
     }
     row.targets = count;
     ctx.put(row);
@@ -100,16 +100,19 @@ pub(super) fn record_test(
     Ok(CommandSuccess::for_uid(test.uid))
 }
 
-/// Stores a target. With the same id and ARN it keeps its uid and pending deliveries; otherwise it gets a new lane.
-/// Either way a paused target stays paused.
+/// Stores a target. With the same id it keeps its uid and pending deliveries, and a paused target stays paused. Another
+/// ARN gives it a new lane only below feature level 4, or if a guest replaces another account's target.
 fn store(
     ctx: &mut CommandContext<'_, '_>,
-    rule_uid: u64,
+    (rule_uid, owner): (u64, u64),
     old: Option<TargetRow>,
     target: wire::Target,
 ) -> Result<(), CommandAbort> {
     let same = |old: &TargetRow| old.target.as_ref().is_some_and(|before| before.arn == target.arn);
-    let (paused, resumed_ms, retry_ms) =
+    let put_before = old.as_ref().and_then(|old| old.target.as_ref()?.put_by);
+    let follows =
+        ctx.has(Feature::BacklogFollowsTarget) && may_redirect(&owner, put_before.as_ref(), target.put_by.as_ref());
+    let (paused, mut resumed_ms, mut retry_ms) =
         old.as_ref().map_or((false, 0, 0), |old| (old.paused, old.resumed_ms, old.retry_ms));
     let (tested_ms, changed_ms) = match &old {
         Some(old) if old.target.as_ref() == Some(&target) => (old.tested_ms, old.changed_ms),
@@ -118,6 +121,11 @@ fn store(
     };
     let (uid, created_at) = match old {
         Some(old) if same(&old) => (old.uid, old.created_at),
+        Some(old) if follows => {
+            // The backoff and the age of its events were due to the old destination.
+            (retry_ms, resumed_ms) = (ctx.now_ms, ctx.now_ms);
+            (old.uid, old.created_at)
+        }
         Some(old) => {
             ctx.delete(&old, Kind::Target, old.uid);
             (ctx.new_uid()?, ctx.index.0)

@@ -58,7 +58,7 @@ levels! {
     struct Receive: Base { queue, limit, visibility_ms, redrive, fifo: Ordering } and receive_level;
     struct Redrive: Base { queue, after, source, keeps_count: QueueAttributes };
     struct Receipt: Base { queue, sequence, target, received };
-    struct Settlement: Base { receipt, visible_in_ms, unseen };
+    struct Settlement: Base { receipt, visible_in_ms, unseen, accepts_older: OlderReceipts };
     struct Settle: Base { settlements };
     struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
     struct MetaRow: Base {
@@ -125,7 +125,7 @@ levels! {
         event_id, content, until_ms,
         sequence: Ordering, receipts: Ordering, hidden_until_ms: Ordering,
     };
-    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History };
+    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History, guards: ForwardedTokens };
     struct Origin: History { kind as OriginKind, name, account, request_id };
     enum OriginKind: History {
         Unspecified, Put, Schedule, Bus, Region, Audit, Alarm, Replay, Redrive, Partner: Partners,
@@ -140,13 +140,16 @@ levels! {
     };
     struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
-    enum reply::TransferResultCode: Regions { Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation };
+    enum reply::TransferResultCode: Regions {
+        Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation,
+        TokenReused: ForwardedTokens, TokensFull: ForwardedTokens,
+    };
 
-    struct OrderStamp: Ordering { key, targets };
+    struct OrderStamp: Ordering { key, targets, destinations: DestinationOrder };
     struct ChainRow: Ordering { head, followers, due_ms };
     struct UnblockKey: Ordering { target, event, gives_up };
     struct EventName: Ordering { bus, first, second };
-    struct KeyHead: Ordering { event_id, reference, followers };
+    struct KeyHead: Ordering { event_id, reference, followers, other_target: DestinationOrder };
     struct KeyHeads: Ordering { heads, next };
     struct FifoMessage: Ordering { group, control_index, received_ms };
     struct FifoReceive: Ordering { heads_only, attempt };

@@ -160,6 +160,9 @@ pub trait LeaderQueries: Send + Sync {
     /// does not respond in time.
     fn groups_with_messages(&self, queue: Uid) -> PortFuture<'_, Vec<GroupId>>;
 
+    /// Returns the groups whose leader this node has been unable to ask for longer than an election takes.
+    fn unreachable_groups(&self) -> Vec<GroupId>;
+
     /// Waits until the queue may have a visible message, or for at most `limit_ms`.
     fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()>;
 

@@ -297,8 +297,8 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             StoredDelivery::Open(event) => event,
             StoredDelivery::Referenced(mut event, _) => {
                 references::delete(self, [target, sequence])?;
-                if let Some(key) = stamp(&event)?.key_for(target) {
-                    ordered::advance(self, sequence, target, key)?;
+                if let Some(order) = stamp(&event)?.order_for(target) {
+                    ordered::advance(self, sequence, target, order)?;
                 }
                 // INVARIANT SH-2: the owner count shrinks with each deleted reference.
                 let owners = event.owners.checked_sub(1);

@@ -45,12 +45,35 @@ pub fn list(read: &dyn Read, query: BlockedKeysQuery, now: Millis) -> Result<Key
 /// Fails if a row is unreadable or corrupt.
 pub fn blocker(read: &dyn Read, sequence: Sequence, stamp: &Stamp, target: Uid) -> Result<Option<KeyHead>, Error> {
     let Some(key) = stamp.key_for(target.0) else { return Ok(None) };
-    let chain = Chain::of(target.0, key)?;
-    if read.get(&chain.follower_key(sequence.0))?.is_none() {
+    if !Chain::of(target.0, key)?.contains(read, sequence.0)? || read::reference(read, target, sequence)?.is_some() {
         return Ok(None);
     }
-    let head = chain.row(read)?.ok_or(INCONSISTENT)?.head;
-    describe(read, target.0, head, read::reference(read, target, Sequence(head))?.ok_or(INCONSISTENT)?).map(Some)
+    let mut holder = target.0;
+    loop {
+        let head = Chain::of(holder, key)?.row(read)?.ok_or(INCONSISTENT)?.head;
+        if let Some(reference) = read::reference(read, Uid(holder), Sequence(head))? {
+            let other_target = if holder == target.0 { 0 } else { holder };
+            return Ok(Some(KeyHead { other_target, ..describe(read, holder, head, reference)? }));
+        }
+        holder = holder_of_destination(read, holder, head)?;
+    }
+}
+
+/// Returns a target that has an earlier event than this head for the same destination.
+fn holder_of_destination(read: &dyn Read, target: u64, head: u64) -> Result<u64, Error> {
+    let order_of = |sequence| {
+        let row = event_rows::read(read, sequence)?.ok_or(INCONSISTENT)?;
+        row.event.and_then(|event| event.stamp?.order).ok_or(INCONSISTENT)
+    };
+    let order = order_of(head)?;
+    let destination = order.destination_of(target).ok_or(INCONSISTENT)?;
+    let first = Chain::of(destination, &order.key)?.row(read)?.filter(|row| row.head < head).ok_or(INCONSISTENT)?.head;
+    for other in order_of(first)?.targets_of(destination) {
+        if Chain::of(other, &order.key)?.contains(read, first)? {
+            return Ok(other);
+        }
+    }
+    Err(INCONSISTENT)
 }
 
 /// An event is stored more than once if it was sent again, and at most one copy is a head for the target.
@@ -69,8 +92,12 @@ pub(super) fn find_head(read: &dyn Read, target: u64, event: EventName) -> Resul
 
 fn describe(read: &dyn Read, target: u64, sequence: u64, reference: RefRow) -> Result<KeyHead, Error> {
     let row = event_rows::read(read, sequence)?.ok_or(INCONSISTENT)?;
-    let chain = Chain::of(target, stamp(&row)?.key_for(target).ok_or(INCONSISTENT)?)?;
-    let followers = chain.row(read)?.ok_or(INCONSISTENT)?.followers;
+    let order = stamp(&row)?.order_for(target).ok_or(INCONSISTENT)?;
+    let mut followers = 0;
+    for owner in order.destination_of(target).into_iter().chain([target]) {
+        followers = followers.max(Chain::of(owner, &order.key)?.row(read)?.ok_or(INCONSISTENT)?.followers);
+    }
     // A copy, so that the payload does not stay in memory.
-    Ok(KeyHead { event_id: row.event.unwrap_or_default().event_id.to_vec().into(), reference, followers })
+    let event_id = row.event.unwrap_or_default().event_id.to_vec().into();
+    Ok(KeyHead { event_id, reference, followers, other_target: 0 })
 }

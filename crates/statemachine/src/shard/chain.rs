@@ -17,7 +17,7 @@ pub(super) const INCONSISTENT: Error = Error::Inconsistent { table: Table::Chain
 pub(super) struct Chain([u64; 3]);
 
 impl Chain {
-    /// `owner` is the uid of a target or queue, and `key` a MAC.
+    /// `owner` is the uid of a target or queue or the number of a destination, and `key` a MAC.
     pub(super) fn of(owner: u64, key: &[u8]) -> Result<Self, Error> {
         let [first, second] = rows::halves(key.try_into().map_err(|_| INCONSISTENT)?);
         Ok(Self([owner, first, second]))
@@ -33,6 +33,11 @@ impl Chain {
 
     pub(super) fn row(self, read: &dyn Read) -> Result<Option<ChainRow>, Error> {
         rows::fetch(read, &self.key())
+    }
+
+    pub(super) fn contains(self, read: &dyn Read, sequence: u64) -> Result<bool, Error> {
+        let Some(row) = self.row(read)? else { return Ok(false) };
+        Ok(row.head == sequence || read.get(&self.follower_key(sequence))?.is_some())
     }
 
     /// Returns the first followers. Starting after the head does not step over deleted rows.

@@ -73,7 +73,7 @@ pub(crate) mod tests {
         let owed = vec![ParkedDelivery { sequence: 1, attempts: 2, due_ms: u64::MAX, fault: "TIMEOUT".to_owned() }];
         let why = DetachReason::Slow as i32;
         let receipt = Some(Receipt { queue: 5, sequence: 1, target: 12, received: 1 });
-        let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true }];
+        let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true, accepts_older: false }];
         let redrive = Some(Redrive { queue: 6, after: 3, source: "arn".to_owned(), keeps_count: true });
         let kinds = [
             Kind::Append(Append { events: vec![event], token, origin: None, guards: None }),

@@ -25,7 +25,12 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, events: &[Event], guar
     Ok(Reply::Results(results))
 }
 
-fn store(ctx: &mut ShardApplyContext<'_, '_>, event: &Event, token: Option<&Token>) -> Result<StoreResult, Error> {
+/// Appends one event, unless its token is known or it has no room.
+pub(super) fn store(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    event: &Event,
+    token: Option<&Token>,
+) -> Result<StoreResult, Error> {
     if let Some(token) = token
         && let Some(result) = token::result_unless_new(ctx, token)?
     {

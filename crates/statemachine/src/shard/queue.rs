@@ -2,7 +2,7 @@
 //! latest receipt.
 
 use super::{append, fifo};
-use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle};
+use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle, Settlement};
 use crate::key::Range;
 use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
 use crate::shard::apply_context::ShardApplyContext;
@@ -114,7 +114,9 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
         let Some(receipt) = settlement.receipt else { continue };
         settled.push(match of_receipt(ctx, receipt)? {
             None => SettleResult::Gone,
-            Some(message) if is_stale(receipt, &message.row) => SettleResult::Stale,
+            Some(message) if is_stale(receipt, &message.row) && !deletes_late(settlement, receipt, &message.row) => {
+                SettleResult::Stale
+            }
             Some(mut message) => match settlement.visible_in_ms {
                 // As in SQS, the receipt of a FIFO queue expires with the visibility timeout.
                 None if message.row.fifo.is_some() && message.row.due_ms <= ctx.meta.time_ms => SettleResult::Stale,
@@ -144,6 +146,13 @@ pub(super) fn take(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt) -> Res
         Some(message) if !is_stale(receipt, &message.row) => remove(ctx, &message).map(|()| true),
         _ => Ok(false),
     }
+}
+
+/// A job that outlasts its visibility timeout must still be able to delete its message, or it is repeated until it is a
+/// dead letter. In a FIFO queue, that would let the next message start while this one is being processed again.
+fn deletes_late(settlement: &Settlement, receipt: Receipt, row: &MessageRow) -> bool {
+    let is_delete = settlement.accepts_older && settlement.visible_in_ms.is_none();
+    is_delete && row.fifo.is_none() && (1..=row.received).contains(&receipt.received)
 }
 
 /// A message that was never received has no valid receipt.

@@ -161,10 +161,33 @@ pub fn refs_of(
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn referenced(read: &dyn Read) -> Result<BTreeSet<Uid>, Error> {
+    targets_in(read, &[Table::Refs, Table::RefPages])
+}
+
+/// Like [`referenced`], with the ordered targets whose events all wait for those of other targets.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn targets_with_backlog(read: &dyn Read) -> Result<BTreeSet<Uid>, Error> {
+    targets_in(read, &[Table::Refs, Table::RefPages, Table::WaitingHeads])
+}
+
+/// Returns the oldest event of a target's backlog, starting at sequence number `from`. It has a reference, or waits for
+/// an event of another target.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn first_of_backlog(read: &dyn Read, target: Uid, from: Sequence) -> Result<Option<Sequence>, Error> {
+    let waiting = read.scan(&Range { from: Some(from.0), ..Range::all(Table::WaitingHeads, [target.0]) }, 1)?.pop();
+    let waiting = waiting.map(|(key, _)| rows::number(&key, 1)).transpose()?.map(Sequence);
+    Ok(refs_of(read, target, from, 1)?.into_iter().map(|(sequence, _)| sequence).chain(waiting).min())
+}
+
+fn targets_in(read: &dyn Read, tables: &[Table]) -> Result<BTreeSet<Uid>, Error> {
     let mut targets = BTreeSet::new();
     // Each table is read by itself. A scan of both would step over the deleted keys of one table again for each target
     // that is only in the other.
-    for table in [Table::Refs, Table::RefPages] {
+    for &table in tables {
         let mut from = Some(0);
         while from.is_some() {
             let Some((key, _)) = read.scan(&Range { from, ..Range::all(table, []) }, 1)?.pop() else { break };

@@ -90,6 +90,10 @@ pub enum TransferResult {
     BelowFloor,
     /// The event was to be quarantined, but its bus has no room. It was not stored.
     NoRoom,
+    /// Its client token is known with other content. It was not stored.
+    TokenReused,
+    /// There is no room for its client token. It was not stored.
+    TokensFull,
 }
 
 /// Why a command is invalid.

@@ -25,6 +25,7 @@ impl SequenceBound {
         let (position, next) = match key.table {
             Table::Events | Table::EventPages | Table::Exceptions | Table::Outcomes => (0, sequence),
             Table::Refs | Table::RefPages | Table::Messages | Table::MessagePages | Table::DeadLetters => (1, sequence),
+            Table::WaitingHeads => (1, sequence),
             Table::Visible | Table::VisiblePages | Table::FifoHeads => (2, sequence),
             Table::EventIds | Table::ChainFollowers => (3, sequence),
             Table::Bodies => (0, body),

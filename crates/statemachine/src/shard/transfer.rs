@@ -10,14 +10,14 @@
 #[cfg(test)]
 mod tests;
 
-use crate::codec::shard::{AppendTransfer, Event, TransferLaneRow};
+use crate::codec::shard::{AppendTransfer, Event, StoreCode, Token, TransferLaneRow};
 use crate::key::Range;
 use crate::limits::{
     TRANSFER_GROUP_LIMIT_ROWS, TRANSFER_LANE_KEPT_MS, TRANSFER_LANE_LIMIT_ROWS, TRANSFER_SWEEP_LIMIT_ROWS,
 };
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Reply, ShardRejection, TransferResult};
-use crate::shard::{Error, append, quarantine, rows};
+use crate::shard::{Error, append, guarded, quarantine, rows};
 use crate::table_ids::Table;
 
 /// A lane's last use is kept in hours, so that few transfers move its row in the index by age.
@@ -61,12 +61,10 @@ pub(super) fn append(
 
     let first = ctx.meta.next_sequence;
     let mut results = Vec::with_capacity(transfer.events.len());
-    for (event, sequence) in transfer.events.iter().zip(&transfer.sequences) {
-        let result = remember(ctx, &mut lane, *sequence, event)?;
-        if result == TransferResult::Stored {
-            append::append_event(ctx, event, &[])?;
-        }
-        results.push(result);
+    let mut guards = transfer.guards.iter().peekable();
+    for (position, (event, sequence)) in (0..).zip(transfer.events.iter().zip(&transfer.sequences)) {
+        let token = guards.next_if(|guard| guard.position == position).and_then(|guard| guard.token.as_deref());
+        results.push(store(ctx, &mut lane, *sequence, event, token)?);
     }
     append::report_since(ctx, first);
 
@@ -92,35 +90,43 @@ fn open(ctx: &mut ShardApplyContext<'_, '_>, id: [u64; 2]) -> Result<Lane, Error
     Ok(Lane { id, row: TransferLaneRow { used_hour, ..stored.unwrap_or_default() } })
 }
 
-/// Decides whether an event is to be stored, and if so remembers its arrival.
-// INVARIANT SH-16: an event is a repeat only if the same arrival id was stored. The sequence number is not enough,
-// because a sender that was restored from a backup uses its numbers again.
-fn remember(
+/// Appends an event that is new to its lane and whose client token is new, and remembers its arrival.
+// INVARIANT SH-16: an event is a repeat only if the same arrival id or client token was stored. The sequence number is
+// not enough, because a sender that was restored from a backup uses its numbers again.
+fn store(
     ctx: &mut ShardApplyContext<'_, '_>,
     lane: &mut Lane,
     sequence: u64,
     event: &Event,
+    token: Option<&Token>,
 ) -> Result<TransferResult, Error> {
-    let lacks_room = quarantine::lacks_room(ctx, event)?;
-    if sequence == 0 {
-        return Ok(if lacks_room { TransferResult::NoRoom } else { TransferResult::Stored });
-    }
-    if sequence < lane.row.floor {
-        return Ok(TransferResult::BelowFloor);
-    }
+    // This can create the bus's count row, which older builds also do for an event that they do not store.
+    quarantine::lacks_room(ctx, event)?;
     let arrival = <[u8; 16]>::try_from(&event.arrival_id[..]).map_err(|_| inconsistent())?;
-    let key = rows::transfer_arrival(lane.id, sequence, arrival);
-    if ctx.contains(&key)? {
-        return Ok(TransferResult::Repeated);
+    let key = (sequence != 0).then(|| rows::transfer_arrival(lane.id, sequence, arrival));
+    if let Some(key) = &key {
+        if sequence < lane.row.floor {
+            return Ok(TransferResult::BelowFloor);
+        }
+        if ctx.contains(key)? {
+            return Ok(TransferResult::Repeated);
+        }
     }
-    if lacks_room {
-        return Ok(TransferResult::NoRoom);
+    let result = match guarded::store(ctx, event, token)?.code() {
+        StoreCode::Stored => TransferResult::Stored,
+        StoreCode::Repeated => TransferResult::Repeated,
+        StoreCode::NoRoom => return Ok(TransferResult::NoRoom),
+        StoreCode::TokenReused => return Ok(TransferResult::TokenReused),
+        StoreCode::TokensFull => return Ok(TransferResult::TokensFull),
+        StoreCode::Unspecified | StoreCode::PredecessorFailed | StoreCode::AttemptClosed => return Err(inconsistent()),
+    };
+    if let Some(key) = key {
+        ctx.mark(key);
+        lane.row.arrivals += 1;
+        lane.row.scan_from = lane.row.scan_from.min(sequence);
+        ctx.meta.transfer_rows += 1;
     }
-    ctx.mark(key);
-    lane.row.arrivals += 1;
-    lane.row.scan_from = lane.row.scan_from.min(sequence);
-    ctx.meta.transfer_rows += 1;
-    Ok(TransferResult::Stored)
+    Ok(result)
 }
 
 /// Deletes up to `limit_rows` of a lane's oldest arrivals, only those `below` a sequence number if one is given.

@@ -126,7 +126,10 @@ fn of_transfer(transfer: &AppendTransfer) -> Option<ShardRejection> {
     if transfer.lane.len() != 16 || transfer.sequences.len() != transfer.events.len() {
         return Some(ShardRejection::Incomplete);
     }
-    of_events(&transfer.events)
+    if !transfer.guards.is_sorted_by(|a, b| a.position < b.position) {
+        return Some(ShardRejection::Unsorted);
+    }
+    transfer.guards.iter().find_map(|guard| of_token(guard.token.as_ref()?)).or_else(|| of_events(&transfer.events))
 }
 
 fn of_events(events: &[Event]) -> Option<ShardRejection> {
@@ -153,6 +156,9 @@ fn of_stamp(stamp: &Stamp) -> Option<ShardRejection> {
     if let Some(order) = &stamp.order {
         // Without a rule, the event would get no row for its chains to refer to.
         if order.key.len() != 16 || (stamp.rules.is_empty() && !order.targets.is_empty()) {
+            return Some(ShardRejection::Incomplete);
+        }
+        if !order.destinations.is_empty() && order.destinations.len() != order.targets.len() {
             return Some(ShardRejection::Incomplete);
         }
         if !order.targets.is_sorted_by(|a, b| a < b) {

@@ -63,6 +63,7 @@ fn attempt<'a>(
         http: HttpParameters::default(),
         order: None,
         attributes: Vec::new(),
+        deduplication_id: None,
     };
     let abandoned = Arc::clone(abandoned);
     Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))

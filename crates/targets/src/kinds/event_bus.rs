@@ -14,6 +14,7 @@ use bascule_model::target::{Input, Target};
 use bascule_routing::error::EntryError;
 use bascule_routing::event_text::EventText;
 use bascule_routing::put::Hop;
+use bascule_routing::quotas::Store;
 use bascule_statemachine::codec::shard::{Origin, OriginKind};
 use bascule_statemachine::level::Feature;
 use bascule_view::{Lane, View};
@@ -105,8 +106,12 @@ impl Invoker for BusInvoker {
                 return AttemptOutcome::missing_target(&invocation.view, &target.arn, &format!("bus `{name}`"));
             };
             if let Some(to) = invocation.view.bus_by_uid(bus.destination())
-                && let Err(exceeded) =
-                    self.0.put.quotas().check_delivery(&invocation.view, invocation.binding.bus, to.account)
+                && let Err(exceeded) = self.0.put.quotas().check_delivery(
+                    &invocation.view,
+                    invocation.binding.bus,
+                    to.account,
+                    Store::Buses,
+                )
             {
                 return AttemptOutcome::over_quota(&exceeded);
             }
@@ -149,6 +154,9 @@ fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
         Err(EntryError::NoBus(_)) => AttemptOutcome::missing("the bus"),
         Err(EntryError::Refused(refusal)) => {
             AttemptOutcome::refused(DeadLetterCode::ErrorFromTarget, EventText::of_refusal(&refusal.message))
+        }
+        Err(error @ EntryError::TokenReused(_)) => {
+            AttemptOutcome::refused(DeadLetterCode::ErrorFromTarget, error.to_string())
         }
         Err(EntryError::Quota(exceeded)) => AttemptOutcome::over_quota(&exceeded),
         Err(EntryError::Key(_)) => {

@@ -16,7 +16,7 @@ use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
 use bascule_model::id::EventId;
-use bascule_model::order::check_key;
+use bascule_model::order::{check_key, content_id};
 use bascule_model::queue::Queue as Settings;
 use bascule_model::target::{KindSettings, Target};
 use bascule_model::uid::Uid;
@@ -24,6 +24,7 @@ use bascule_routing::error::EntryError;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::Sent;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
+use bascule_routing::quotas::Store;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Command, Enqueue, Kind};
@@ -122,6 +123,23 @@ fn storable(view: &View, payload: &Payload) -> Payload {
     payload
 }
 
+/// Returns a schedule's own id, or the hash of the body if the queue asks for that, or else the id of the delivery.
+fn deduplication_id(
+    queue: &bascule_view::Queue,
+    payload: &Payload,
+    invocation: &Invocation<'_>,
+) -> Result<String, AttemptOutcome> {
+    if !payload.deduplication_id.is_empty() {
+        let refused =
+            |why| AttemptOutcome::refused(DeadLetterCode::InvalidParameter, format!("`MessageDeduplicationId`: {why}"));
+        return check_key(&payload.deduplication_id).map(|()| payload.deduplication_id.clone()).map_err(refused);
+    }
+    // A test event must neither be dropped nor make the queue drop a real one.
+    let is_real = invocation.sequence.is_some();
+    let by_content = queue.deduplicates_content && is_real && invocation.view.has(Feature::DeliveryDeduplication);
+    Ok(if by_content { content_id(&payload.body) } else { invocation.delivery.to_string() })
+}
+
 fn outcome_of(sent: Sent) -> Result<AttemptOutcome, EntryError> {
     match sent.and_then(|mut results| results.pop()) {
         Some(result) => result.map(|_| AttemptOutcome::Accepted),
@@ -145,15 +163,15 @@ impl QueueInvoker {
             check_key(&payload.message_group_id).map_err(|why| {
                 AttemptOutcome::refused(DeadLetterCode::InvalidParameter, format!("`MessageGroupId`: {why}"))
             })?;
-            (payload.deduplication_id, payload.sender_id) =
-                (invocation.delivery.to_string(), EVENTS_SERVICE.to_owned());
+            payload.deduplication_id = deduplication_id(found, &payload, invocation)?;
+            EVENTS_SERVICE.clone_into(&mut payload.sender_id);
         }
         let Some(sequence) = invocation.sequence else {
             return Box::pin(self.send_test(permit, found, &invocation.view, &payload)).await;
         };
         let queue = found.uid;
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
-        let room = self.ports.put.quotas().check_delivery(&invocation.view, bus.uid, found.account);
+        let room = self.ports.put.quotas().check_delivery(&invocation.view, bus.uid, found.account, Store::Queues);
         room.map_err(|exceeded| AttemptOutcome::over_quota(&exceeded))?;
         if found.is_fifo() {
             return Box::pin(self.send_fifo((permit, found), bus, invocation, &payload)).await;

@@ -68,7 +68,7 @@ async fn only_real_dead_letters_return_and_only_to_the_target_that_failed() -> O
     assert_eq!(cli(&daemon, &format!("dead-letter redrive {}", ids[0]))?["RedrivenCount"], 1);
     assert_eq!(bodies(&client, "late", 1).await?, [r#"{"n":1}"#]);
 
-    cli(&daemon, &format!("queue create new; {put}:new"))?;
+    cli(&daemon, &format!("queue create new; target remove --rule r --id late; {put}:new"))?;
     let kept = redrive(&client, false).await?;
     assert_eq!((kept.redriven_count, kept.missing_target_count, kept.other_message_count), (0, 3, 1));
     let ran = run(&daemon, &["dead-letter", "redrive", "--queue", "dlq", "--all", "--fallback-target", "late"])?;

@@ -96,7 +96,11 @@ fn answer_of(group: GroupId, result: &StoreResult) -> ([u8; 16], Acked) {
 fn commands(batch: &[OrderedPut], ids: &[[u8; 16]], archived: bool) -> Vec<Command> {
     let (mut events, mut guards) = (Vec::new(), Guards::default());
     for (position, (put, id)) in (0_u32..).zip(batch.iter().zip(ids)) {
-        let order = OrderStamp { key: Bytes::from(vec![put.key; 16]), targets: ORDERED_TARGETS.to_vec() };
+        let order = OrderStamp {
+            key: Bytes::from(vec![put.key; 16]),
+            targets: ORDERED_TARGETS.to_vec(),
+            destinations: Vec::new(),
+        };
         let stamp = Stamp {
             control_index: 1,
             rules: MATCHED_RULES.to_vec(),

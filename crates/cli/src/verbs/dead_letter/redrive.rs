@@ -23,7 +23,7 @@ pub struct RedriveArgs {
     /// Take the dead letters in this dead-letter queue instead, by its name or ARN.
     #[arg(long, conflicts_with_all = ["bus", "schedule_group", "skip_validation"])]
     queue: Option<String>,
-    /// The target of the same rule that gets events whose own target was removed or has a new ARN.
+    /// The target of the same rule that gets events whose own target was removed.
     #[arg(long, value_name = "ID")]
     fallback_target: Option<String>,
     /// Release quarantined events without validating them again.

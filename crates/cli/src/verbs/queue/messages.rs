@@ -45,7 +45,7 @@ pub async fn purge(purge: Purge, ctx: &mut CliContext) -> Result<CliOutcome, Err
     let response = client.call(intent, Repeat::IfRefused, request).await?;
     let count = response.deleted_message_count;
     let text = match purge.validate_only {
-        true => format!("queue `{}` would be purged", purge.name),
+        true => format!("queue `{}` would be purged of {count} messages", purge.name),
         false => format!("queue `{}` purged of {count} messages", purge.name),
     };
     Ok(CliOutcome::done(CommandOutput::line(text, Record::new().number("DeletedMessageCount", count))))

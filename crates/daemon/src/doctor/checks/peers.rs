@@ -66,11 +66,22 @@ fn clocks(peers: &PeerReadings) -> CheckResult {
     const CHECK: Check = Check::PeerClocks;
     let seeds = peers.seeds.as_deref().unwrap_or_default();
     let heard = seeds.iter().filter_map(|seed| Some((seed.node, seed.answer.as_ref().ok()?.clock_ahead_ms)));
-    let Some((node, ahead_ms)) = heard.max_by_key(|(_, ahead_ms)| ahead_ms.unsigned_abs()) else {
+    let Some((node, ahead_ms)) = heard.clone().max_by_key(|(_, ahead_ms)| ahead_ms.unsigned_abs()) else {
         return CheckResult::skipped(CHECK, "no peer reported its time");
     };
     let seen = format!("largest difference: the clock of node {node} is ahead by {ahead_ms} ms");
-    let advice = "find out which clock is wrong and fix its time service (chrony or systemd-timesyncd)";
+    let is_far = |ms: i64| ms.unsigned_abs() > CLOCK_OFF_WARN_MS;
+    let count_near =
+        |clock: i64| heard.clone().map(|(_, ms)| ms).chain([0]).filter(|ms| !is_far(ms.saturating_sub(clock))).count();
+    let majority = heard.clone().count().div_ceil(2) + 1;
+    let advice = if count_near(0) >= majority {
+        format!("most nodes agree with this one, so fix the time service of node {node} (chrony or systemd-timesyncd)")
+    } else if heard.clone().any(|(_, ms)| count_near(ms) >= majority) {
+        "most nodes agree with each other, so fix the time service of this node (chrony or systemd-timesyncd)"
+            .to_owned()
+    } else {
+        "find out which clock is wrong and fix its time service (chrony or systemd-timesyncd)".to_owned()
+    };
     match ahead_ms.unsigned_abs() {
         off if off > CLOCK_OFF_FAIL_MS => CheckResult::fail(CHECK, seen, advice),
         off if off > CLOCK_OFF_WARN_MS => CheckResult::warn(CHECK, seen, advice),

@@ -91,3 +91,25 @@ fn a_short_outage_does_not_put_events_behind_those_that_always_fail() {
     run(&mut world, 60, 100, 0);
     assert_eq!(world.account(), "11:1003 12:3 21:1003");
 }
+
+#[test]
+fn retries_after_an_outage_do_not_wait_behind_those_that_always_fail() {
+    // The good events fail once, or several times. In the order of events, their retries would wait for many minutes.
+    for (failing, good, outage_ms, crashes) in
+        [(1_000, 100, 100, false), (6_000, 600, 100, false), (3_000, 300, 4_000, false), (3_000, 300, 4_000, true)]
+    {
+        let mut world = World::new(6);
+        world.mode(12, Mode::FailsUpTo { last: u64::MAX, after_ms: 0 });
+        run(&mut world, 20, 100, failing / 20);
+        run(&mut world, 80, 250, 0);
+        run(&mut world, 1, 100, good);
+        run(&mut world, outage_ms / 100, 100, 0);
+        world.mode(12, Mode::FailsUpTo { last: failing, after_ms: 0 });
+        if crashes {
+            world.crash();
+        }
+        run(&mut world, 50 + outage_ms / 25, 100, 0);
+        let all = failing + good;
+        assert_eq!(world.account(), format!("11:{all} 12:{good} 21:{all}"), "{failing} {outage_ms} {crashes}");
+    }
+}

@@ -249,7 +249,9 @@ impl World {
         let rules: Vec<u64> = rules.iter().copied().filter(|rule| self.rules.0.contains_key(rule)).collect();
         let id = Bytes::copy_from_slice(&u128::from(self.next_random()).to_be_bytes());
         let targets = rules.iter().flat_map(|rule| self.rules.0[rule].clone()).collect();
-        let order = self.key.map(|key| Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets }));
+        let order = self.key.map(|key| {
+            Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets, destinations: Vec::new() })
+        });
         let stamp = Stamp { control_index: 1, rules: rules.clone(), order, ..Stamp::default() };
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };

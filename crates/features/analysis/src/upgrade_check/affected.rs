@@ -2,6 +2,7 @@
 
 use bascule_api::v1::CreateWebhookSourceRequest;
 use bascule_model::arn::Arn;
+use bascule_model::target::Target;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::level::resources::WEBHOOK_SOURCE;
 use bascule_view::{Bus, View};
@@ -56,11 +57,31 @@ pub(super) fn buses(it: &Comparison<'_>) -> Vec<String> {
     it.before.buses(it.account).map(|bus| Arn::bus(&scope, &bus.name).to_string()).collect()
 }
 
+pub(super) fn buses_with_token_path(it: &Comparison<'_>) -> Vec<String> {
+    let Some(scope) = it.scope() else { return Vec::new() };
+    let buses = it.before.buses(it.account).filter(|bus| bus.client_token_path.is_some());
+    buses.map(|bus| Arn::bus(&scope, &bus.name).to_string()).collect()
+}
+
+pub(super) fn queues_that_deduplicate_content(it: &Comparison<'_>) -> Vec<String> {
+    let Some(scope) = it.scope() else { return Vec::new() };
+    let queues = it.before.queues(it.account).filter(|queue| queue.deduplicates_content);
+    queues.map(|queue| Arn::queue(&scope, &queue.settings.name).to_string()).collect()
+}
+
 pub(super) fn rules_with_fifo_targets(it: &Comparison<'_>) -> Vec<String> {
+    rules_with(it, Target::is_fifo)
+}
+
+pub(super) fn rules_with_ordered_targets(it: &Comparison<'_>) -> Vec<String> {
+    rules_with(it, Target::is_ordered)
+}
+
+fn rules_with(it: &Comparison<'_>, is_affected: fn(&Target) -> bool) -> Vec<String> {
     let Some(scope) = it.scope() else { return Vec::new() };
     let rules = it.before.buses(it.account).flat_map(|bus| bus.rules.values().map(move |rule| (bus, rule)));
-    let fifo = rules.filter(|(_, rule)| rule.targets.values().any(|lane| lane.target.is_fifo()));
-    fifo.map(|(bus, rule)| Arn::rule(&scope, &bus.name, &rule.name).to_string()).collect()
+    let affected = rules.filter(|(_, rule)| rule.targets.values().any(|lane| is_affected(&lane.target)));
+    affected.map(|(bus, rule)| Arn::rule(&scope, &bus.name, &rule.name).to_string()).collect()
 }
 
 pub(super) fn webhook_sources_without_signed_ids(it: &Comparison<'_>) -> Vec<String> {

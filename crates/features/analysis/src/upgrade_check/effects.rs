@@ -56,6 +56,14 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     ),
     (Feature::AuditAcknowledgements, ON_REQUEST),
     (Feature::AutomaticLogGroups, &[Effect::Outcome(logs::changes)]),
+    (
+        Feature::BacklogFollowsTarget,
+        &[behavior(
+            affected::cluster_with_targets,
+            "When a target gets another ARN, its waiting events go there instead of being cancelled.",
+            "To drop them, remove the target before you put it again.",
+        )],
+    ),
     (Feature::ClusterSettings, ON_REQUEST),
     (Feature::DeadLetterQueueRedrive, ON_REQUEST),
     (
@@ -67,6 +75,14 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (
+        Feature::DeliveryDeduplication,
+        &[behavior(
+            affected::queues_that_deduplicate_content,
+            "It also stores only one of the equal bodies that rules and schedules send within five minutes.",
+            "If equal bodies are different messages, include the event's id in them, or turn that setting off.",
+        )],
+    ),
+    (
         Feature::DenyEverywhere,
         &[
             Effect::Outcome(entrances::changes),
@@ -75,6 +91,15 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             Effect::Outcome(policies::changes),
             Effect::Outcome(targets::changes),
         ],
+    ),
+    (
+        Feature::DestinationOrder,
+        &[behavior(
+            affected::rules_with_ordered_targets,
+            "An event also waits for the earlier events of its key that other ordered targets of the bus send to the \
+             same destination. So a paused or failing target can delay another.",
+            NOTHING_TO_DO,
+        )],
     ),
     (
         Feature::EarlyElections,
@@ -93,12 +118,29 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::EnforcedFormats, ON_REQUEST),
+    (
+        Feature::ForwardedTokens,
+        &[behavior(
+            affected::buses_with_token_path,
+            "It also takes client tokens from the events of other buses, regions and schedules. It drops a repeat, and \
+             refuses other content with a known token.",
+            "Check that those events have a different value at the bus's token path, or none.",
+        )],
+    ),
     (Feature::KafkaLogins, ON_REQUEST),
     (
         Feature::LargerReceives,
         &[behavior(
             affected::cluster,
             "A subscription to a queue gets up to 500 messages at once instead of 100, if it allows that many in flight.",
+            NOTHING_TO_DO,
+        )],
+    ),
+    (
+        Feature::OlderReceipts,
+        &[behavior(
+            affected::cluster,
+            "In a standard queue, a delete with the receipt handle of an earlier receive deletes the message.",
             NOTHING_TO_DO,
         )],
     ),
@@ -124,6 +166,14 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
                 "If you do not want that, omit the attribute.",
             ),
         ],
+    ),
+    (
+        Feature::PartitionKeysOfAnyText,
+        &[behavior(
+            affected::cluster_with_targets,
+            "A CloudEvent's `partitionkey` is its ordering key also if it is long, or has spaces or letters outside ASCII.",
+            "If you do not want that, omit the attribute.",
+        )],
     ),
     (Feature::PatternSearch, ON_REQUEST),
     (Feature::PlainHttp, ON_REQUEST),

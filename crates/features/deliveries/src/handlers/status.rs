@@ -5,6 +5,9 @@
 //! Never: reports on a target unless every group has answered.
 
 pub(super) mod attempts;
+mod failing_nodes;
+
+use std::collections::BTreeSet;
 
 use bascule_api::admin::v1::{DeliveryState, DescribeDeliveryRequest, DescribeDeliveryResponse, TargetDelivery};
 use bascule_api::status::Refusal;
@@ -18,7 +21,7 @@ use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::name::{RuleName, TargetId};
 use bascule_model::time::Millis;
-use bascule_model::uid::Uid;
+use bascule_model::uid::{GroupId, Uid};
 use bascule_permissions::operation::Operation;
 use bascule_routing::event_text::{TextPermit, TextReader, TextSource};
 use bascule_statemachine::codec::shard::DetachReason;
@@ -116,6 +119,7 @@ impl Handlers {
         let changed = connection.and_then(|uid| view.connection_by_uid(uid)).map(|it| it.changed);
         let changed = changed.max(view.destination_of(&lane.target.arn).map(|it| it.changed)).unwrap_or_default();
         let mut attempts = Attempts::new(lane.tested.0, changed.max(lane.changed).0);
+        let mut groups = Vec::new();
         for group in self.services.leaders.groups() {
             let standing = self.services.leaders.target_status(group, lane.uid, lane.rule, lane.created_at).await;
             let standing = standing.map_err(|error| errors::query_error(&error))?;
@@ -131,6 +135,12 @@ impl Handlers {
             if standing.oldest_ms > 0 {
                 oldest_ms = oldest_ms.min(standing.oldest_ms);
             }
+            groups.push((group, standing));
+        }
+        shown.failing_node_ids = self.leaders_of(&failing_nodes::cut_off_groups(&groups)).await;
+        let key_error = view.keys.key_of(lane.bus).and_then(|key| key.check_enabled().err());
+        if let Some(error) = key_error.filter(|_| shown.reason.is_empty() && shown.pending > 0) {
+            (state, shown.reason) = (state.max(DeliveryState::NoKey), format!("the bus's {error}"));
         }
         let (succeeded_ms, open_breakers) = (attempts.succeeded_ms, attempts.open_breakers);
         let verdict = self.judge(lane, &attempts, &shown);
@@ -149,6 +159,15 @@ impl Handlers {
             shown.oldest_pending_age_seconds = self.services.clock.wall().since(Millis(oldest_ms)) / 1_000;
         }
         Ok(LaneStatus { shown, state, verdict, succeeded_ms, open_breakers, has_recent_failure })
+    }
+
+    async fn leaders_of(&self, groups: &BTreeSet<GroupId>) -> Vec<u64> {
+        if groups.is_empty() {
+            return Vec::new();
+        }
+        let statuses = self.services.nodes.status().await.map(|status| status.groups).unwrap_or_default();
+        let leaders = statuses.iter().filter(|(id, _)| groups.contains(id)).filter_map(|(_, group)| group.leader);
+        leaders.map(|node| node.0).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn has_recent_failure(&self, attempts: &Attempts) -> bool {

@@ -16,7 +16,7 @@ use bascule_model::uid::Uid;
 use bascule_pattern::Event;
 use bascule_statemachine::level::resources::SCHEDULE_GROUP;
 
-use super::delivery::Delivery;
+use super::delivery::{Delivery, with_current_arn};
 use super::live::Live;
 use super::missed::{NEWER_RULES, Search, is_for_all_rules, may_compare};
 use super::reasons::{Names, labelled, quote};
@@ -115,8 +115,10 @@ fn deliveries(facts: &Facts, names: Names<'_>, bus_arn: &str) -> Vec<Placed> {
     for (arrival, record) in facts.records.iter().enumerate().rev() {
         for target in asked_targets(&facts.query, record) {
             let live = facts.live.get(&(record.group, record.sequence, target.uid)).unwrap_or(&unknown);
-            let mut shown = Delivery { view: &facts.query.view, record, target, live, names, bus_arn }.explain();
-            // A target that is put again with another ARN has a new uid, but takes the place of the old one.
+            let view = &facts.query.view;
+            let current = with_current_arn(view, record, target);
+            let mut shown = Delivery { view, record, target: &current, live, names, bus_arn }.explain();
+            // A target that is removed and put again has a new uid, but takes the place of the old one.
             let unnamed = (target.rule_name.is_empty() || target.target_id.is_empty()).then_some(target.uid);
             let is_superseded = !seen.insert((&target.rule_name, &target.target_id, unnamed));
             if let Some(diagnosis) = shown.diagnosis.as_mut().filter(|_| is_superseded) {

@@ -1,5 +1,7 @@
 //! Explains the delivery of an event to one target, from its record and its present state.
 
+use std::sync::Arc;
+
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
     DeliveryAttempt, DeliveryAttemptResult, Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainedDelivery,
@@ -11,7 +13,7 @@ use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DetachReason, FinalStatus, KeyHead};
 use bascule_statemachine::ports::query::TargetBacklog;
 use bascule_targets::code::DeadLetterCode;
-use bascule_view::View;
+use bascule_view::{Lane, View};
 
 use super::live::{Leader, Live};
 use super::reasons::{Names, labelled, quote};
@@ -33,6 +35,15 @@ pub(super) struct Delivery<'a> {
 pub(super) fn end_of<'a>(record: &'a EventRecord, target: &TargetName) -> Option<&'a EndRecord> {
     let under = |uid: u64| record.ends.iter().rfind(|end| end.target == uid);
     under(target.uid).or_else(|| under(target.rule_uid))
+}
+
+/// Returns a recorded target with the ARN that it has now, if its delivery was still pending when the target changed.
+pub(super) fn with_current_arn(view: &View, record: &EventRecord, target: &TargetName) -> TargetName {
+    let is_followed = |lane: &&Arc<Lane>| end_of(record, target).is_none_or(|end| end.at_ms >= lane.changed.0);
+    match view.lane(Uid(target.uid)).filter(|lane| lane.changed.0 > 0).filter(is_followed) {
+        Some(lane) => TargetName { target_arn: lane.target.arn.to_string(), ..target.clone() },
+        None => target.clone(),
+    }
 }
 
 fn attribute<'a>(end: &'a EndRecord, name: &str) -> &'a str {
@@ -178,7 +189,8 @@ impl Delivery<'_> {
         if let Some(from) = from.filter(|_| !matches!(reason, Reason::HopLimit | Reason::RegionHopLimit)) {
             diagnosis.advice += &self.names.fill(&format!(" Then run `bascule dead-letter redrive {{id}} {from}`."));
             if reason == Reason::TargetMissing && self.names.group.is_empty() && self.webhook_advice().is_none() {
-                diagnosis.advice += &self.names().fill(" If you changed the ARN, add --fallback-target {target}.");
+                diagnosis.advice +=
+                    &self.names().fill(" If you removed the target and put it again, add --fallback-target {target}.");
             }
         }
         diagnosis
@@ -223,7 +235,10 @@ impl Delivery<'_> {
         let id = EventId::from_slice(&head.event_id).unwrap_or_default().to_string();
         let error = labelled("Its last error", &head.reference.fault, "");
         let detail = format!("That is event {id}. Events waiting for it: {}. {error}", head.followers);
-        Names { id: &id, ..self.names() }.diagnosis(EventOutcome::Pending, Reason::KeyBlocked, &detail)
+        let other = self.view.lane(Uid(head.other_target));
+        let other = other.and_then(|lane| Some((self.view.rule(lane.rule)?.name.as_str(), lane.target.id.as_str())));
+        let (rule, target) = other.unwrap_or((self.names().rule, self.names().target));
+        Names { id: &id, rule, target, ..self.names() }.diagnosis(EventOutcome::Pending, Reason::KeyBlocked, &detail)
     }
 
     fn of_last_attempt(&self) -> Option<(Reason, String)> {

@@ -262,7 +262,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     ),
     (
         Reason::TargetRemoved,
-        "The target was removed, or got a new ARN, while the event was pending.",
+        "The target was removed while the event was pending.",
         "Put the event again, or replay it from an archive. To hold events back, pause a target instead.",
     ),
     (

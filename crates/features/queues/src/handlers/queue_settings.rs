@@ -2,7 +2,7 @@
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{RedriveAllowPolicy, RedrivePolicy, UpdateQueueRequest, UpdateQueueResponse};
-use bascule_handlers::request_fields;
+use bascule_handlers::{discards, request_fields};
 use bascule_ingress::errors;
 use bascule_ingress::limits::RECEIVE_WAIT_LIMIT_SECONDS;
 use bascule_ingress::services::{Services, WriteOptions};
@@ -174,7 +174,11 @@ impl Handlers {
         if let Some(arn) = settings.redrive_to.as_deref().filter(|arn| !arn.is_empty()) {
             check_dead_letter_queue(&view, &permit, &name, arn)?;
         }
+        let mut warnings = Vec::new();
         if let Some(old) = view.queue(permit.account(), &name) {
+            if let Some(retention_ms) = settings.retention_ms {
+                warnings.extend(discards::of_retention(&self.services, old, retention_ms).await);
+            }
             handlers::fifo::check_scope(
                 settings.deduplicates_per_group.unwrap_or(old.deduplicates_per_group),
                 settings.has_limit_per_group.unwrap_or(old.has_limit_per_group),
@@ -191,6 +195,6 @@ impl Handlers {
         let changed = self.services.change(&permit, write_options, content, kind).await?;
         let queue = changed.view.queue(permit.account(), &name);
         let queue = queue.map(|queue| handlers::to_api(&changed.view, queue)).transpose()?;
-        Ok(UpdateQueueResponse { queue, control_index: changed.index.0 })
+        Ok(UpdateQueueResponse { queue, warnings, control_index: changed.index.0 })
     }
 }

@@ -99,7 +99,7 @@ impl Handlers {
             };
             tokio::select! {
                 _ = tokio::time::timeout(Duration::from_millis(left_ms()), visible) => {}
-                refusal = self.majority_lost() => return Err(refusal),
+                refusal = self.reach_lost(uid) => return Err(refusal),
                 () = self.stack.drained() => break,
                 () = &mut retired => break,
             }
@@ -148,18 +148,37 @@ impl Handlers {
             failure = failure.or(refusal);
         }
         if messages.is_empty() {
-            failure.map_or_else(|| self.check_majority(), Err)?;
+            failure.map_or_else(|| self.check_reach(queue), Err)?;
         }
         Ok(messages)
     }
 
-    async fn majority_lost(&self) -> Refusal {
+    async fn reach_lost(&self, queue: Uid) -> Refusal {
         loop {
             tokio::time::sleep(Duration::from_millis(SUBSCRIBE_CHECK_INTERVAL_MS)).await;
-            if let Err(refusal) = self.check_majority() {
+            if let Err(refusal) = self.check_reach(queue) {
                 return refusal;
             }
         }
+    }
+
+    /// Fails if the queue may have messages in a group that this node cannot ask. It must not look empty then.
+    pub(super) fn check_reach(&self, queue: Uid) -> Result<(), Refusal> {
+        self.check_majority()?;
+        let mut groups = self.services.leaders.unreachable_groups();
+        if groups.is_empty() {
+            return Ok(());
+        }
+        let view = self.services.view_store.current();
+        let home = view.queue_by_uid(queue).and_then(|queue| home_group(&view, queue));
+        groups.retain(|group| home.is_none_or(|home| home == *group));
+        let Some(first) = groups.first() else { return Ok(()) };
+        let message = format!(
+            "this node found no message, but cannot reach the leader of {} of the shard groups, such as {first}, which \
+             may have some; try another node, and run `bascule cluster status`",
+            groups.len()
+        );
+        Err(Refusal::new(Reason::NoLeader, message))
     }
 
     /// Fails on a node that is cut off. It cannot ask the leaders, so every queue looks empty to it.
@@ -223,6 +242,7 @@ impl Handlers {
             receipt: Some(received.receipt),
             visible_in_ms: Some(visible_in_ms),
             unseen: true,
+            accepts_older: false,
         });
         if let Err(error) = self.services.leaders.settle(group, settlements.collect()).await {
             tracing::warn!(%group, %error, "cannot return undecrypted messages to the queue; they will reappear after their visibility timeout");
@@ -251,7 +271,12 @@ impl Handlers {
             Err(error @ PayloadCryptoError::CustomerKey(_)) if error.is_final() => {
                 if message.fifo().is_some() {
                     // It would hold back its group for nothing. If this fails, the next receive tries again.
-                    let delete = Settlement { receipt: Some(received.receipt), visible_in_ms: None, unseen: false };
+                    let delete = Settlement {
+                        receipt: Some(received.receipt),
+                        visible_in_ms: None,
+                        unseen: false,
+                        accepts_older: false,
+                    };
                     let _ = self.services.leaders.settle(group, vec![delete]).await;
                 }
                 return Ok(None);

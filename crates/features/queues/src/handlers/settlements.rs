@@ -17,6 +17,7 @@ use bascule_ingress::{errors, handlers};
 use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::shard::Settlement;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::SettleResult;
 
 use crate::Handlers;
@@ -96,6 +97,7 @@ impl Handlers {
     ) -> (Vec<ReceiptResult>, Settlements) {
         let mut results = Vec::with_capacity(handles.len());
         let mut of_group = Settlements::new();
+        let accepts_older = visible_in_ms.is_none() && self.services.view_store.current().has(Feature::OlderReceipts);
         for (at, handle) in handles.into_iter().enumerate() {
             let result =
                 receipts::read(&self.services.handles, uid, &handle).and_then(|(group, receipt, received_at)| {
@@ -105,7 +107,8 @@ impl Handlers {
                         let message = "the message was received over 12 hours ago and cannot stay hidden";
                         return Err(Refusal::new(Reason::ReceiptHandleStale, message));
                     }
-                    let settlement = Settlement { receipt: Some(receipt), visible_in_ms: capped, unseen: false };
+                    let settlement =
+                        Settlement { receipt: Some(receipt), visible_in_ms: capped, unseen: false, accepts_older };
                     of_group.entry(group).or_default().push((at, settlement));
                     Ok(SettleResult::Gone)
                 });

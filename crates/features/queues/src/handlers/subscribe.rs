@@ -133,6 +133,13 @@ impl Subscription {
         let found = ApiService::find_queue(&view, opened.permit(), &queue)
             .and_then(|found| service.check_majority().map(|()| found))
             .map_err(|refusal| attach_request_id(refusal, &request_id))?;
+        // A client moves to another node when its stream does not start. If all nodes lack a group, it must still get
+        // the messages of the others.
+        if let Err(refusal) = service.check_reach(found.uid)
+            && service.services.leaders.groups_with_messages(found.uid).await.is_empty()
+        {
+            return Err(attach_request_id(refusal, &request_id));
+        }
         let own_ms = u64::from(found.settings.visibility_s) * 1_000;
         Ok(Self {
             queue: found.uid,
@@ -228,7 +235,7 @@ impl Subscription {
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
         (self.unasked_groups, self.next_groups) = (VecDeque::new(), None);
         if !self.flow.has_found_messages() {
-            self.service.check_majority()?;
+            self.service.check_reach(self.queue)?;
         }
         let Self { service, opened, changes, queue, .. } = self;
         let account = opened.permit().caller_account();

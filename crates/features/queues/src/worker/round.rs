@@ -115,7 +115,12 @@ impl Round<'_> {
         let (mut stayed, mut waits_for) = (Vec::new(), None);
         for (message, result) in received.iter().zip(results) {
             if result.is_err() {
-                stayed.push(Settlement { receipt: Some(message.receipt), visible_in_ms: Some(0), unseen: true });
+                stayed.push(Settlement {
+                    receipt: Some(message.receipt),
+                    visible_in_ms: Some(0),
+                    unseen: true,
+                    accepts_older: false,
+                });
             }
             match result {
                 Ok(true) => task.moved += 1,

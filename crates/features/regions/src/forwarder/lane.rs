@@ -192,14 +192,14 @@ impl BatchSink<Outgoing> for LaneSink {
     }
 }
 
-/// Returns the lower of the watermark and the target's first reference.
+/// Returns the lower of the watermark and the first event of the target's backlog.
 ///
-/// References are only added at or above the watermark, so none is below an earlier floor. Starting the search at that
+/// Events join a backlog only at or above the watermark, so none is below an earlier floor. Starting the search at that
 /// `known` floor does not step over the keys of all the references that were deleted.
 fn floor(rows: &dyn Read, target: Uid, known: u64) -> Result<u64, shard::Error> {
     let watermark = read::meta(rows)?.watermark;
-    let first = read::refs_of(rows, target, Sequence(known), 1)?;
-    Ok(first.first().map_or(watermark, |(sequence, _)| sequence.0.min(watermark)))
+    let first = read::first_of_backlog(rows, target, Sequence(known))?;
+    Ok(first.map_or(watermark, |sequence| sequence.0.min(watermark)))
 }
 
 #[cfg(test)]

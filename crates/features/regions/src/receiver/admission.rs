@@ -113,7 +113,6 @@ impl<'a> Admission<'a> {
             event: id,
             // The sender chooses delivery ids. Unhashed, one could equal that of a local event or of another region's.
             arrival: ArrivalId(id::hash("region arrival", &[&self.context.cluster.0, &event.delivery_id])),
-            hops: event.bus_hops,
             payload,
         })
     }

@@ -8,17 +8,19 @@ pub mod forms;
 
 use std::sync::Arc;
 
+use futures_util::future::join_all;
+
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
     ListRuleNamesByTargetRequest, ListRuleNamesByTargetResponse, ListTargetsByRuleRequest, ListTargetsByRuleResponse,
-    PutTargetsRequest, PutTargetsResponse, RemoveTargetsRequest, RemoveTargetsResponse, TargetFailure,
+    PutTargetsRequest, PutTargetsResponse, RemoveTargetsRequest, RemoveTargetsResponse, TargetFailure, Warning,
 };
 use bascule_authz::target_authz::{self, effective_role};
 use bascule_buses::handlers::region_only;
 use bascule_handlers::page::Page;
 use bascule_handlers::reachability::{self, SendingRule};
-use bascule_handlers::request_fields;
+use bascule_handlers::{discards, request_fields};
 use bascule_ingress::services::{Services, WriteOptions};
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
@@ -298,8 +300,11 @@ impl Handlers {
                 rule: name,
                 targets: targets.iter().map(forms::to_stored).collect(),
             });
+            let dropped = self.dropped_by_put(&view, found.map(|rule| &**rule), &targets).await;
             let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
             failed.extend(failures(changed.done.failed));
+            warnings
+                .extend(dropped.into_iter().filter(|it| failed.iter().all(|failure| failure.target_id != it.subject)));
             let written =
                 targets.iter().filter(|target| failed.iter().all(|failure| failure.target_id != target.id.as_str()));
             let sender = SendingRule { rule: &arn, role, now };
@@ -316,16 +321,40 @@ impl Handlers {
         Ok(PutTargetsResponse { failed_entry_count, failed_entries: failed, warnings, control_index })
     }
 
+    /// Warns about the waiting events of the targets that get another ARN, if those cannot follow.
+    async fn dropped_by_put(&self, view: &View, rule: Option<&Rule>, targets: &[target::Target]) -> Vec<Warning> {
+        let Some(rule) = rule else { return Vec::new() };
+        let mut counts = Vec::new();
+        for lane in rule.targets.values() {
+            let old = &lane.target;
+            let Some(new) = targets.iter().find(|new| new.id == old.id && new.arn != old.arn) else { continue };
+            if !view.has(Feature::BacklogFollowsTarget)
+                || !target::may_redirect(&rule.account, old.put_by.as_ref(), new.put_by.as_ref())
+            {
+                counts.push(discards::of_target(&self.services, lane));
+            }
+        }
+        join_all(counts).await.into_iter().flatten().collect()
+    }
+
     async fn remove(&self, validated: Validated<RemoveTargetsInput>) -> Result<RemoveTargetsResponse, Refusal> {
         let (permit, RemoveTargetsInput { rule, bus, ids, write_options }) = validated.into_parts();
         let view = self.services.view_store.current();
         let bus = bus.local_name(&Services::cluster(&view)?.scope, permit.account(), Noun::Bus)?;
+        let found = view.bus(permit.account(), bus).and_then(|bus| bus.rules.get(rule.as_str()));
+        let mut counts = Vec::new();
+        for lane in found.into_iter().flat_map(|rule| rule.targets.values()) {
+            if ids.iter().any(|id| id == lane.target.id.as_str()) {
+                counts.push(discards::of_target(&self.services, lane));
+            }
+        }
+        let warnings = join_all(counts).await.into_iter().flatten().collect();
         let rule = Some(control::RuleName { bus: bus.to_owned(), name: rule.as_str().to_owned() });
         let kind = Kind::RemoveTargets(control::RemoveTargets { rule, ids });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         let failed_entries = failures(changed.done.failed);
         let failed_entry_count = u32::try_from(failed_entries.len()).unwrap_or(u32::MAX);
-        Ok(RemoveTargetsResponse { failed_entry_count, failed_entries, control_index: changed.index.0 })
+        Ok(RemoveTargetsResponse { failed_entry_count, failed_entries, warnings, control_index: changed.index.0 })
     }
 
     async fn list_targets(&self, validated: Validated<ListTargetsInput>) -> Result<ListTargetsByRuleResponse, Refusal> {

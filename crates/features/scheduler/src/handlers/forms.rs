@@ -1,10 +1,11 @@
-//! Converts schedules between the API's form and the stored one, and validates what needs no view.
+//! Converts schedules between the API's form and the stored one, and validates what needs no other resource.
 
 use bascule_api::status::Refusal;
 use bascule_api::time::{millis, timestamp};
 use bascule_api::v1::{self, ActionAfterCompletion, FlexibleTimeWindowMode, ScheduleState, ScheduleTarget};
 use bascule_handlers::message_attributes;
 use bascule_ingress::errors;
+use bascule_ingress::services::Services;
 use bascule_model::arn::Scope;
 use bascule_model::fault::Fault;
 use bascule_model::limits::{DESCRIPTION_LIMIT_CHARS, SCHEDULE_INPUT_LIMIT_BYTES};
@@ -14,11 +15,14 @@ use bascule_model::time::Millis;
 use bascule_permissions::universal_targets;
 use bascule_statemachine::codec::control::schedules::ScheduleSpec;
 use bascule_statemachine::codec::payload::MessageAttribute;
+use bascule_statemachine::level::Feature;
+use bascule_view::View;
 
 const UTC: &str = "UTC";
 
 /// Returns the stored form of everything but the target's shared settings, and those as a rule's target would have them.
 pub(super) fn from_api(
+    view: &View,
     given: &v1::CreateScheduleRequest,
     scope: &Scope,
 ) -> Result<(ScheduleSpec, v1::Target), Refusal> {
@@ -59,6 +63,9 @@ pub(super) fn from_api(
     }
     let mut ordinary = target.clone();
     if let Some(universal) = universal_targets::translate(target, scope).map_err(errors::fault)? {
+        if universal.has_deduplication_id {
+            Services::require_feature(view, Feature::DeliveryDeduplication)?;
+        }
         (spec.universal_arn, spec.universal_input) = (target.arn.clone(), target.input.clone());
         spec.attributes = message_attributes::from_api(universal.attributes)?;
         spec.attributes.extend(universal.topic_members.into_iter().map(|(name, value)| MessageAttribute {
@@ -256,7 +263,8 @@ mod tests {
             let mut target = ScheduleTarget { arn, ..ScheduleTarget::default() };
             change(&mut given, &mut target);
             given.target = Some(target);
-            let field = from_api(&given, &scope).err().map(|refusal| refusal.fields[0].subject.clone());
+            let field =
+                from_api(&View::default(), &given, &scope).err().map(|refusal| refusal.fields[0].subject.clone());
             assert_eq!(field.unwrap_or_default(), expected);
         }
     }

@@ -17,6 +17,9 @@ use bascule_view::{Lane, Rule, View};
 /// What a step and each of its matched rules count in the queue, besides their texts. It is about the size of a record.
 const RECORD_BYTES: usize = 512;
 
+/// The ids of a trace and of a span.
+pub(super) type TraceIds = ([u8; 16], [u8; 8]);
+
 /// A step, with the settings that its bus had then.
 pub(super) struct LoggedStep {
     pub(super) level: LogLevel,
@@ -25,8 +28,7 @@ pub(super) struct LoggedStep {
     pub(super) has_customer_key: bool,
     /// When it ended.
     pub(super) time: Millis,
-    /// The ids of its trace and span.
-    pub(super) trace: Option<([u8; 16], [u8; 8])>,
+    pub(super) trace: Option<TraceIds>,
     /// Its error message with what that quotes, once the writer has read it for a log with content.
     pub(super) whole_error: Option<String>,
     pub(super) kind: StepKind,

@@ -15,7 +15,7 @@ use bascule_statemachine::control::log_group;
 use bascule_targets::log;
 use bascule_view::{Bus, View};
 
-use super::logged_step::{Attempted, LoggedStep, StepKind};
+use super::logged_step::{Attempted, LoggedStep, StepKind, TraceIds};
 use super::queue::Batch;
 use super::records::{Formatter, Record};
 use super::{DeliveryLog, groups};
@@ -182,12 +182,12 @@ fn to_records(scope: &Scope, bus: &Bus, steps: &[LoggedStep], is_full: bool) -> 
     out
 }
 
-/// The failed attempts that have no retry planned. Their delivery ends as a step of its own, which has no input and no
-/// HTTP status, once its dead letter is stored.
+/// The failed attempts that have no retry planned. Their delivery ends as a step of its own, which has no input, trace
+/// or HTTP status, once its dead letter is stored.
 #[derive(Default)]
 struct LastAttempts {
-    newer: BTreeMap<DeliveryId, Attempted>,
-    older: BTreeMap<DeliveryId, Attempted>,
+    newer: BTreeMap<DeliveryId, (Attempted, Option<TraceIds>)>,
+    older: BTreeMap<DeliveryId, (Attempted, Option<TraceIds>)>,
     newer_bytes: usize,
     older_bytes: usize,
 }
@@ -215,11 +215,12 @@ impl LastAttempts {
         match &mut step.kind {
             StepKind::Attempted(it) if is_last(it) => {
                 self.newer_bytes += it.size_bytes();
-                self.newer.insert(DeliveryId::of(it.event.arrival, it.target.lane.uid), it.clone());
+                self.newer.insert(DeliveryId::of(it.event.arrival, it.target.lane.uid), (it.clone(), step.trace));
             }
             StepKind::GaveUp(it) => {
                 let id = DeliveryId::of(it.event.arrival, it.target.lane.uid);
-                it.last = self.newer.remove(&id).or_else(|| self.older.remove(&id)).map(Box::new);
+                let (last, trace) = self.newer.remove(&id).or_else(|| self.older.remove(&id)).unzip();
+                (it.last, step.trace) = (last.map(Box::new), trace.flatten());
                 step.has_customer_key = it.last.as_ref().map_or(step.has_customer_key, |last| last.had_customer_key);
             }
             _ => {}

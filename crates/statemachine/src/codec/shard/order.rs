@@ -16,6 +16,22 @@ pub struct OrderStamp {
     /// Uids of the ordered targets, ascending.
     #[prost(uint64, repeated, tag = "2")]
     pub targets: Vec<u64>,
+    /// For each of them, a number that names its destination and is no uid. Empty below feature level 4.
+    #[prost(uint64, repeated, tag = "3")]
+    pub destinations: Vec<u64>,
+}
+
+impl OrderStamp {
+    /// Returns the destination of an ordered target, if the stamp names destinations.
+    #[must_use]
+    pub fn destination_of(&self, target: u64) -> Option<u64> {
+        self.destinations.get(self.targets.binary_search(&target).ok()?).copied()
+    }
+
+    /// Returns the targets that have this destination.
+    pub fn targets_of(&self, destination: u64) -> impl Iterator<Item = u64> {
+        self.targets.iter().zip(&self.destinations).filter(move |(_, it)| **it == destination).map(|(it, _)| *it)
+    }
 }
 
 /// Row of `Chains`.
@@ -58,6 +74,9 @@ pub struct KeyHead {
     /// How many events wait behind it.
     #[prost(uint64, tag = "3")]
     pub followers: u64,
+    /// The uid of its target, if the question was about another target with the same destination. Otherwise zero.
+    #[prost(uint64, tag = "4")]
+    pub other_target: u64,
 }
 
 /// Some of a target's blocked keys in one group.

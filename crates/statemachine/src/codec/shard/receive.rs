@@ -70,6 +70,9 @@ pub struct Settlement {
     /// The message never reached a consumer, so this receive is not counted.
     #[prost(bool, tag = "3")]
     pub unseen: bool,
+    /// In a standard queue, the receipt of an earlier receive deletes the message too. Since feature level 4.
+    #[prost(bool, tag = "4")]
+    pub accepts_older: bool,
 }
 
 /// Deletes received messages or changes their visibility.

@@ -232,6 +232,10 @@ pub enum TransferResultCode {
     BelowFloor = 3,
     /// The event was to be quarantined, but its bus has no room.
     NoRoom = 4,
+    /// Its client token is known with other content.
+    TokenReused = 5,
+    /// There is no room for its client token.
+    TokensFull = 6,
 }
 
 /// The result of a tombstone command.

@@ -43,7 +43,13 @@ impl Stamp {
     /// Returns the MAC of the ordering key if the target gets the event in order.
     #[must_use]
     pub fn key_for(&self, target: u64) -> Option<&[u8]> {
-        self.order.as_ref().filter(|order| order.targets.binary_search(&target).is_ok()).map(|order| &order.key[..])
+        self.order_for(target).map(|order| &order.key[..])
+    }
+
+    /// Returns the part about order if the target gets the event in order.
+    #[must_use]
+    pub fn order_for(&self, target: u64) -> Option<&OrderStamp> {
+        self.order.as_deref().filter(|order| order.targets.binary_search(&target).is_ok())
     }
 
     /// Returns the targets that never hold back the watermark: the direct ones, and then the ordered ones.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 
-use crate::codec::shard::{Event, Origin};
+use crate::codec::shard::{Event, EventGuard, Origin};
 
 /// Stores the events of one sending lane, except for repeats.
 #[derive(Clone, PartialEq, Message)]
@@ -26,6 +26,9 @@ pub struct AppendTransfer {
     /// Where the events came from.
     #[prost(message, optional, tag = "6")]
     pub origin: Option<Origin>,
+    /// The client tokens of the events that have one, by rising position in `events`. Since feature level 4.
+    #[prost(message, repeated, tag = "7")]
+    pub guards: Vec<EventGuard>,
 }
 
 /// Row of `TransferLanes`.

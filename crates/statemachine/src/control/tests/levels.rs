@@ -141,7 +141,7 @@ fn newer_level_error_names_the_build_despite_unknown_fields() {
     assert_eq!(refused, Error::NewerLevel { level: 9, build: "1.7.3".to_owned() });
     assert_eq!(
         refused.to_string(),
-        "the cluster is at feature level 9, but this build supports only levels up to 3; upgrade this node to \
+        "the cluster is at feature level 9, but this build supports only levels up to 4; upgrade this node to \
          build `1.7.3` or later"
     );
 }

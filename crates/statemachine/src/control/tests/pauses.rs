@@ -51,3 +51,20 @@ fn a_resume_or_a_test_makes_retries_due_and_a_test_counts_only_for_the_settings_
     }
     assert_eq!(world.run(test()), missing(About::Target, "t"));
 }
+
+#[test]
+fn another_arn_keeps_the_lane_from_level_4_unless_a_guest_replaces_the_target_of_another_account() {
+    for (level, before, by, is_kept) in
+        [(3, None, None, false), (4, None, None, true), (4, Some(77), Some(77), true), (4, Some(78), Some(77), false)]
+    {
+        let mut world = World::of_level(level);
+        world.check_errors(0, vec![(bus("b", 1), ""), (rule("b", "r", wire::RuleState::Enabled), "")]);
+        let uids = [("q", before), ("other", by)].map(|(queue, put_by)| {
+            let Kind::PutTargets(mut put) = targets("b", "r", &[("t", queue_arn(queue))]) else { unreachable!() };
+            put.targets[0].put_by = put_by;
+            world.check_errors(0, vec![(Kind::PutTargets(put), "")]);
+            world.state.targets.values().next().unwrap().uid
+        });
+        assert_eq!(uids[0] == uids[1], is_kept, "{level} {before:?} {by:?}");
+    }
+}

@@ -199,6 +199,8 @@ const fn transferred_to_wire(result: TransferResult) -> message::TransferResultC
         TransferResult::Repeated => message::TransferResultCode::Repeated,
         TransferResult::BelowFloor => message::TransferResultCode::BelowFloor,
         TransferResult::NoRoom => message::TransferResultCode::NoRoom,
+        TransferResult::TokenReused => message::TransferResultCode::TokenReused,
+        TransferResult::TokensFull => message::TransferResultCode::TokensFull,
     }
 }
 
@@ -208,6 +210,8 @@ fn transferred_from_wire(number: i32) -> Result<TransferResult, InvalidMessage> 
         Ok(message::TransferResultCode::Repeated) => Ok(TransferResult::Repeated),
         Ok(message::TransferResultCode::BelowFloor) => Ok(TransferResult::BelowFloor),
         Ok(message::TransferResultCode::NoRoom) => Ok(TransferResult::NoRoom),
+        Ok(message::TransferResultCode::TokenReused) => Ok(TransferResult::TokenReused),
+        Ok(message::TransferResultCode::TokensFull) => Ok(TransferResult::TokensFull),
         Ok(message::TransferResultCode::Unspecified) | Err(_) => {
             Err(InvalidMessage::Unknown { what: "the result of a transferred event", number: i64::from(number) })
         }
@@ -290,7 +294,7 @@ pub(crate) mod tests {
             Reply::Measured { more: true },
             Reply::Replay(Box::default()),
             Reply::Transferred(vec![TransferResult::Stored, TransferResult::Repeated, TransferResult::BelowFloor]),
-            Reply::Transferred(vec![TransferResult::NoRoom]),
+            Reply::Transferred(vec![TransferResult::NoRoom, TransferResult::TokenReused, TransferResult::TokensFull]),
         ];
         let refusals =
             [ShardRejection::Incomplete, ShardRejection::Unsorted, ShardRejection::TooMany, ShardRejection::NoUid];

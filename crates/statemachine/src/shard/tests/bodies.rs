@@ -128,8 +128,12 @@ fn receiving_and_hiding_write_no_body() {
     let Reply::Received(messages) = apply(&mut overlay, 1, &entry(2, [receive(50)])).unwrap().replies.remove(0) else {
         panic!("nothing was received")
     };
-    let hidden =
-        messages.iter().map(|it| Settlement { receipt: Some(it.receipt), visible_in_ms: Some(9), unseen: false });
+    let hidden = messages.iter().map(|it| Settlement {
+        receipt: Some(it.receipt),
+        visible_in_ms: Some(9),
+        unseen: false,
+        accepts_older: false,
+    });
     apply(&mut overlay, 1, &entry(2, [Kind::Settle(Settle { settlements: hidden.collect() })])).unwrap();
     let mut written = InMemory::default();
     written.write(overlay.into_batch());

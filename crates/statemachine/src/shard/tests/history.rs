@@ -222,7 +222,8 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
                 }
             };
             let receipt = Some(Receipt { queue: key.0, sequence: key.1, target: key.2, received });
-            let settlements = vec![Settlement { receipt, visible_in_ms: *visible_in_ms, unseen: *unseen }];
+            let settlements =
+                vec![Settlement { receipt, visible_in_ms: *visible_in_ms, unseen: *unseen, accepts_older: false }];
             (Kind::Settle(Settle { settlements }), format!("{:?}", Reply::Settled(vec![settled])))
         }
         Op::Tombstone { which } => {

@@ -3,6 +3,7 @@
 mod archives;
 mod bodies;
 mod dead_letters;
+mod destinations;
 mod event_pages;
 mod expiry;
 mod history;

@@ -83,7 +83,12 @@ fn command((choice, count, pick): Step, receipts: &[Receipt], is_paged: bool) ->
         7..=9 => {
             let chosen = receipts.iter().rev().step_by(1 + (pick % 3) as usize).take(count as usize);
             let (visible_in_ms, unseen) = ((choice == 9).then_some(pick % 9), pick % 5 == 0);
-            let settlements = chosen.map(|receipt| Settlement { receipt: Some(*receipt), visible_in_ms, unseen });
+            let settlements = chosen.map(|receipt| Settlement {
+                receipt: Some(*receipt),
+                visible_in_ms,
+                unseen,
+                accepts_older: false,
+            });
             Kind::Settle(Settle { settlements: settlements.collect() })
         }
         10 => {

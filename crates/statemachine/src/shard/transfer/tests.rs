@@ -29,7 +29,8 @@ fn transfer(lane: u8, floor: u64, rewind: bool, sent: &[Sent]) -> AppendTransfer
         Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"sealed") }
     };
     let (events, sequences) = (sent.iter().map(event).collect(), sent.iter().map(|sent| sent.0).collect());
-    AppendTransfer { lane: Bytes::copy_from_slice(&[lane; 16]), floor, rewind, events, sequences, origin: None }
+    let lane = Bytes::copy_from_slice(&[lane; 16]);
+    AppendTransfer { lane, floor, rewind, events, sequences, ..AppendTransfer::default() }
 }
 
 /// Applies a transfer, and checks SH-17.

@@ -3,13 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use bascule_api::admin::v1::{
-    self as admin, CanStopNodeRequest, DescribeClusterResponse, DrainNodeRequest, ListNodesRequest, ListNodesResponse,
-    RemoveNodeRequest, ResumeNodeRequest,
+    self as admin, CanStopNodeRequest, DescribeClusterResponse, DownLink, DrainNodeRequest, ListNodesRequest,
+    ListNodesResponse, RemoveNodeRequest, ResumeNodeRequest,
 };
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_api::v1::Warning;
+use bascule_api::v1::{RegionLinkHealth, Warning};
 use bascule_archives::handlers::archive_gaps::KnownGaps;
 use bascule_handlers::page::Page;
 use bascule_handlers::request_fields;
@@ -20,6 +22,7 @@ use bascule_model::uid::NodeId;
 use bascule_ports::cluster::PlanScenario;
 use bascule_statemachine::codec::control::{ChangeNode, Kind, NodeState};
 use bascule_statemachine::control::topology::ClusterNode;
+use bascule_view::View;
 
 use super::to_api;
 use crate::Handlers;
@@ -107,8 +110,24 @@ impl Handlers {
         described.unchecked_archive_node_ids = gaps.unchecked.iter().map(|node| node.0).collect();
         described.accepts_old_keys = self.services.key_status.summary().accepts_old_keys().then_some(true);
         described.backups = self.services.backups.scheduled();
+        described.down_links = self.down_links(&view).await;
         let ending_certificates = self.services.expiring_certs.all().iter().map(to_api::expiring_certificate).collect();
         Ok(DescribeClusterResponse { ending_certificates, ..described })
+    }
+
+    /// A link that was paused is left out, because that is no fault.
+    async fn down_links(&self, view: &View) -> Vec<DownLink> {
+        let mut asked = Vec::new();
+        for link in view.links().filter(|link| !link.pairing.paused) {
+            asked.push(self.down_link(&link.region));
+        }
+        join_all(asked).await.into_iter().flatten().collect()
+    }
+
+    async fn down_link(&self, region: &str) -> Option<DownLink> {
+        let status = self.services.regions.link(region).await;
+        let is_down = status.health() == RegionLinkHealth::Down && status.pending_events > 0;
+        is_down.then(|| DownLink { region: region.to_owned(), pending_events: status.pending_events })
     }
 
     pub(super) async fn handle_list_nodes(

@@ -76,6 +76,7 @@ pub(super) fn cluster(
         ending_certificates: Vec::new(),
         accepts_old_keys: None,
         backups: None,
+        down_links: Vec::new(),
     })
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bascule_api::admin::v1::HealthStatus::{self, Delayed, Healthy, Unhealthy, Unknown};
 use bascule_api::admin::v1::{CheckTargetHealthRequest, CheckTargetHealthResponse, DeliveryState, HealthCheck};
+use bascule_api::problems;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_authz::target_authz::DeliveryPermission;
@@ -136,6 +137,9 @@ fn of_permission(permission: DeliveryPermission, lane: &LaneStatus) -> Finding {
 }
 
 fn of_breaker(lane: &LaneStatus) -> Finding {
+    if let Some(problem) = problems::failing_nodes(&lane.shown) {
+        return (Unhealthy, problem);
+    }
     let open = format!("open in {} of the shard groups, because the target is down", lane.open_breakers);
     match (lane.open_breakers, lane.shown.pending) {
         (0, _) => (Healthy, "closed".to_owned()),

@@ -35,7 +35,7 @@ public final class Message {
         return message;
     }
 
-    /** Deletes the message. Fails with {@code RECEIPT_HANDLE_STALE} if it has been received again since. */
+    /** Deletes the message. In a FIFO queue, fails with {@code RECEIPT_HANDLE_STALE} after the timeout. */
     public void ack() throws InterruptedException {
         receipts.delete(message.getReceiptHandle());
     }

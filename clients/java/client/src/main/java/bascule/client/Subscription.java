@@ -27,7 +27,7 @@ public final class Subscription implements AutoCloseable {
         return receive(timeout).map(message -> new Message(message, feed.receipts()));
     }
 
-    /** Deletes a message. Fails with {@code RECEIPT_HANDLE_STALE} if it has been received again since. */
+    /** Deletes a message. In a FIFO queue, fails with {@code RECEIPT_HANDLE_STALE} after the timeout. */
     public void ack(String receiptHandle) throws InterruptedException {
         feed.receipts().delete(receiptHandle);
     }
