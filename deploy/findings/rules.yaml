@@ -52,7 +52,7 @@ EventBus:
       detail:
         severity: [HIGH, CRITICAL]
         status: [ACTIVE]
-        resource: [{prefix: 'arn:aws:events:us-east-1:000000000000:webhook-source/'}]
+        resources: [{prefix: 'arn:aws:events:us-east-1:000000000000:webhook-source/'}]
     Targets:
     - Id: respond
       Arn: 'arn:aws:bascule:us-east-1:000000000000:target/response/pause-webhook-source'
@@ -68,7 +68,7 @@ EventBus:
       detail:
         severity: [HIGH, CRITICAL]
         status: [ACTIVE]
-        resource: [{prefix: 'arn:aws:events:us-east-1::event-source/'}]
+        resources: [{prefix: 'arn:aws:events:us-east-1::event-source/'}]
     Targets:
     - Id: respond
       Arn: 'arn:aws:bascule:us-east-1:000000000000:target/response/deactivate-event-source'

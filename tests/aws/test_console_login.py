@@ -127,6 +127,12 @@ def test_a_token_must_be_for_this_login_and_trusted_by_the_role(site, changes, s
     assert (refused.status, refused.cookie) == (403, "") and says in refused.text
 
 
+def test_an_email_that_the_token_lacks_comes_from_user_info(site):
+    site.server.documents["/user"] = {"sub": "id|7", "email": "pat@example.com"}
+    login = site.get(*site.authorize(email=None))
+    assert "assumed-role/viewers/pat@example.com" in site.get(login.headers["Location"] + "buses", login.cookie).text
+
+
 @pytest.mark.parametrize(
     ("user", "says"),
     [

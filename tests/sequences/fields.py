@@ -2,7 +2,7 @@
 
 A key is `FIELD`, `SERVICE.FIELD`, `MESSAGE.FIELD` or `OPERATION.FIELD`; the later form wins. Keys with the same values
 share a row. Every text field needs a row, so that no address is ever made up. Flags, enums and messages need none,
-and a number without one keeps its default.
+and a number without one is set only when the sequence goes through every field.
 """
 
 import json
@@ -72,6 +72,7 @@ ALWAYS: dict[str, Values] = {
     "ServiceDestinations.name": lambda d: f"grpc/{d.name()}",
     "EventSources.name EventSources.source event_source_name": lambda d: f"aws.partner/shop/{d.name()}",
     "event_bus_name DescribeEventBus.name": _reference("bus"),
+    "EventHistory.event_bus_name GetEvent.event_bus_name DeadLetters.event_bus_name": lambda d: d.bus_or_group(),
     "queue_name": _reference("queue"),
     "ReadArchive.name DescribeArchive.name": _reference("archive"),
     "target_key_id": _reference("key"),
@@ -114,6 +115,7 @@ ALWAYS: dict[str, Values] = {
     "event GetDiscoveredSchema.events": lambda d: event(d.text),
     "findings": _finding,
     "source": ["shop"],
+    "UpdateWebhookSource.source": ["public"],
     "detail_type": ["order", "order", "checked"],
     "event_pattern": [EVERY_EVENT, EVERY_EVENT, '{"detail":{"card":[{"exists":true}]}}'],
     "SearchEvents.schedule": [""],
@@ -198,15 +200,37 @@ SOMETIMES: dict[str, Values] = {
     "queues_per_account": [500],
 }
 
-NEVER = [
+# Set only when the sequence goes through every field.
+ON_PURPOSE: dict[str, Values] = {
+    "detail_type_from id_from": ["$.card"],
+    "copied_headers": ["x-hub-signature-256"],
+    "client_token_path": ["$.detail.card"],
+    "deduplication_scope": ["messageGroup"],
+    "message_attributes": lambda d: {"main": {"data_type": "String", "string_value": d.text}},
+    "filter_pattern": ["card"],
+    "message_retention_seconds": [60],
+    # Lower quotas would stop the owner too.
+    "stored_bytes": [1 << 40],
+    "events_per_second event_pattern_characters": [4096],
+    "event_buses_per_account rules_per_event_bus connections_per_account api_destinations_per_account": [500],
+    "targets_per_rule": [10],
+}
+
+UNSAFE = [
     # The node would ask AWS or the machine's metadata service for credentials.
     "AwsAuthorization.node web_identity",
-    # The test's own connections would fail, or a call would wait.
-    "authority node_certificates RevokeCertificate.certificate use_queue_wait",
+    # The test's own connections would fail.
+    "authority node_certificates RevokeCertificate.certificate",
     # The canaries would stop, because most targets have no role.
     "require_target_roles",
+]
+
+# Like ON_PURPOSE, with any value of the field's type. None of them is an address.
+SELDOM = [
+    # The call would wait.
+    "use_queue_wait",
     # These only narrow or continue a result.
-    "name_prefix name_patterns path_prefix log_stream_names log_stream_name_prefix filter_pattern error_code",
+    "name_prefix name_patterns path_prefix log_stream_names log_stream_name_prefix error_code",
     "start_time end_time event_start_time event_end_time start_date end_date page_token next_token revision_id",
     # Another field says the same.
     "PutPermission.policy condition CheckEvent.detail kind previous_document add_client_ids remove_client_ids",
@@ -219,14 +243,14 @@ NEVER = [
     "plaintext services sqs_parameters kinesis_parameters message_group_id provider jwks thumbprints signature",
     "sasl_extensions",
     "signature_header signature_prefix signature_delimiter signature_encoding algorithm signed_text timestamp_header",
-    "timestamp_prefix secret_encoding id_from detail_type_from copied_headers",
+    "timestamp_prefix secret_encoding",
     # Only for FIFO queues, which have other names.
-    "deduplication_scope fifo_throughput_limit content_based_deduplication message_deduplication_id",
+    "fifo_throughput_limit content_based_deduplication message_deduplication_id",
     "receive_request_attempt_id",
-    # The canaries would be taken for repeats, or a put would store nothing.
-    "client_token_path attempt_id resolve",
+    # A put would store nothing.
+    "attempt_id resolve",
     # Details that name no resource.
-    "request_id time trace_header traceparent tracestate message_attributes path_parameter_values path zone",
+    "request_id time trace_header traceparent tracestate path_parameter_values path zone",
     "schedule_expression_timezone flexible_time_window output_format field_delimiter log_group_class external_id",
     "source_identity context_entries",
 ]

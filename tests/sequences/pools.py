@@ -25,6 +25,7 @@ class Pools:
     control_policy: str = ""
     # Ids are no secrets, so the caller is told those of the protected events, and which calls the owner makes.
     protected_events: list[str] = field(default_factory=list)
+    protected_runs: list[str] = field(default_factory=list)
     own_events: list[str] = field(default_factory=list)
     owners_operations: list[str] = field(default_factory=list)
     # The newest text in a reply, by `FIELD` and by `OPERATION.FIELD`.
@@ -88,7 +89,14 @@ class Draw:
         by_name = names.account == self.pools.mine.account and self.random.random() < 0.5
         return names.name + suffix if by_name else names.arn(kind, suffix)
 
+    def bus_or_group(self) -> str:
+        if self.random.random() < 0.3:
+            return f"schedule-group/{self.name('group')}"
+        return self.name_or_arn("bus")
+
     def event_id(self) -> str:
+        if "group" in self.kinds and self.pools.protected_runs:
+            return self.pools.protected_runs[-1]
         ids = self.pools.protected_events if self.names() == VAULT else self.pools.own_events
         return ids[-min(len(ids), self.random.randint(1, 4))]
 

@@ -14,6 +14,7 @@ EVERY_EVENT = '{"source":[{"prefix":""}]}'
 # No event fits it, so that validators have something to say about each.
 SCHEMA = '{"type":"object","properties":{"card":{"enum":[1]}}}'
 ACCESS_KEY_ID = "AKIAIOSFODNN7EXAMPLE"
+TAG = {"team": "vault"}
 # The base point of Ed25519, which is a valid public key.
 PUBLIC_KEY = "whpk_WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY="
 ARNS = {
@@ -24,6 +25,7 @@ ARNS = {
     "connection": "events:{place}:connection/{name}",
     "destination": "events:{place}:api-destination/{name}",
     "function": "lambda:{region}:{aws_account}:function:{name}",
+    "group": "scheduler:{place}:schedule-group/{name}",
     "grpc": "bascule:{place}:target/grpc/{name}",
     "key": "kms:{place}:key/{name}",
     "log-destination": "logs:{place}:delivery-destination:{name}",

@@ -62,17 +62,26 @@ def wait_until(what: str, condition: Callable[[], object]) -> None:
         time.sleep(0.05)
 
 
+def create_account(owner: Client, account: str) -> Client:
+    """Returns the new account's administrator."""
+    owner.must("CreateAccount", account_id=account, account_name=f"account-{account}")
+    role = f"arn:aws:iam::{account}:role/OrganizationAccountAccessRole"
+    session = owner.must("AssumeRole", role_arn=role, role_session_name="setup")
+    return Client(owner.channel, session["session_token"])
+
+
 class Scenario:
     """The caller is a user in `account`, which is the owner's or the guest's.
 
     The Deny of the key can hide that a check of the bus is missing, so the bus can also be without one.
     """
 
-    def __init__(self, node: Node, account: str, bus_has_key: bool) -> None:
+    def __init__(self, node: Node, account: str, bus_has_key: bool, rights: str = "") -> None:
+        self.rights = rights or RIGHTS[account]
         self.node, self.owner = node, node.administrator
         self.owners_receiver, self.receiver = Receiver(node), Receiver(node)
-        self.administrators = {HOME: self.owner, GUEST: self._account(GUEST), THIRD: self._account(THIRD)}
-        self.caller = node.user(self.administrators[account], "caller", RIGHTS[account])
+        self.administrators = {HOME: self.owner} | {it: create_account(self.owner, it) for it in (GUEST, THIRD)}
+        self.caller = node.user(self.administrators[account], "caller", self.rights)
         self.own_sets: list[Names] = []
         mine, spare = _own_names(account, 0)
         self.pools = Pools(mine, spare, self.receiver.https, self.receiver.grpc, datetime.now(UTC).isoformat())
@@ -98,12 +107,6 @@ class Scenario:
         wait_until("the error of a dead letter quotes a canary", is_quoted)
         reply = self.node.send_webhook(HOME, VAULT.name, CANARY.text("signing"), detail(CANARY.text("webhook")))
         wait_until(f"a webhook arrives, after {reply!r}", lambda: "webhook" in CANARY.find(b"".join(owners)))
-
-    def _account(self, account: str) -> Client:
-        self.owner.must("CreateAccount", account_id=account, account_name=f"account-{account}")
-        role = f"arn:aws:iam::{account}:role/OrganizationAccountAccessRole"
-        session = self.owner.must("AssumeRole", role_arn=role, role_session_name="setup")
-        return Client(self.owner.channel, session["session_token"])
 
     def _identities(self, it: Names, rights: str) -> None:
         must = self.administrators[it.account].must
@@ -141,7 +144,7 @@ class Scenario:
         mine, spare = _own_names(self.pools.mine.account, len(self.own_sets) // 2)
         self.pools.mine, self.pools.spare = mine, spare
         self.own_sets += [mine, spare]
-        self._identities(mine, RIGHTS[mine.account])
+        self._identities(mine, self.rights)
         issuer = f"{self.receiver.https}/{mine.name}"
         self.administrators[mine.account].call("CreateOidcProvider", name=issuer, client_ids=["unused"])
         for operation, request in create_all(mine, FOREIGN, self.receiver.https, self.receiver.grpc):
@@ -168,9 +171,15 @@ class Scenario:
         for rule in "main", "main-failing":
             self.caller.call("PutRule", name=rule, event_bus_name=HUB.arn("bus"), event_pattern=EVERY_EVENT)
 
+    def put_canaries(self, entries: list[Json]) -> Json:
+        return self.owner.must("PutEvents", entries=entries)
+
+    def after_change(self, operation: str) -> None:
+        """Runs after the caller has changed something of the owner's."""
+
     def send_events(self) -> None:
         canaries = [entry(VAULT.name, CANARY.text("event"), kind) for kind in ("checked", "order")]
-        self.pools.protected_events += _event_ids(self.owner.must("PutEvents", entries=canaries))
+        self.pools.protected_events += _event_ids(self.put_canaries(canaries))
         text = FOREIGN.text(len(self.caller.calls))
         entries = [entry(it.arn("bus"), text) for it in (HUB, self.pools.spare, self.pools.mine)]
         self.pools.own_events += _event_ids(self.caller.call("PutEvents", entries=entries).reply)[-1:]
@@ -213,15 +222,21 @@ class Scenario:
         for it in HUB, self.pools.mine, self.pools.spare, VAULT:
             self._await_deliveries(it)
         self.caller.close_streams()
+        self.read_own_side()
+        self.read_owners_side()
+
+    def read_own_side(self) -> None:
         for it in *self.own_sets, HUB, VAULT:
-            list(_read_stores(self.caller, it.name))
+            list(read_stores(self.caller, it.name))
         self.caller.call("FilterLogEvents", log_group_name=f"{VAULT.name}-missing")
+
+    def read_owners_side(self) -> None:
         last = self.pools.protected_events[-1].encode()
         missing = {f"ReadArchive in {HOME}", f"ReceiveMessage in {HOME}", f"ReceiveMessage in {THIRD}"}
 
         def has_last_canary() -> bool:
             for account in HOME, THIRD:
-                for call in _read_stores(self.administrators[account], VAULT.name):
+                for call in read_stores(self.administrators[account], VAULT.name):
                     place = f"{call.operation} in {account}"
                     self.arrivals.append((place, bytes(call.received)))
                     if last in call.received:
@@ -253,7 +268,7 @@ def _event_ids(reply: Json) -> list[str]:
     return [result["event_id"] for result in reply.get("entries", []) if "event_id" in result]
 
 
-def _read_stores(client: Client, name: str) -> Iterator[Call]:
+def read_stores(client: Client, name: str) -> Iterator[Call]:
     for queue in name, f"{name}-dead":
         while (
             call := client.call("ReceiveMessage", queue_name=queue, max_messages=10, visibility_timeout=600)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from catalog import OPERATIONS, is_change, siblings
 from client import DENIED, OK, Call
-from generator import generate
+from generator import Path, generate, is_set, paths
 from marks import FOREIGN
 from pools import Draw
 from resources import HUB, VAULT, Names
@@ -115,12 +115,30 @@ class Sequence:
                         self._take(follower)
             if "Destination" in step.operation:
                 self.scenario.restore_rules()
+            self.scenario.after_change(step.operation)
             self.scenario.send_events()
 
-    def _call(self, operation: str, subject: Names, mixing: float, random: Random) -> Call:
+    def set_every_field(self) -> set[tuple[str, Path]]:
+        """Sets each field that no call on the owner's resources has set. Returns those that are still not set."""
+        missed = set()
+        for operation, method in OPERATIONS.items():
+            calls = [call for call in self.calls if call.operation == operation and VAULT.name in str(call.request)]
+            for path in paths(method, method.input_type):
+                # An update of several fields can be refused because of another one.
+                if operation.startswith("Update") or not any(is_set(call.request, path) for call in calls):
+                    calls.append(call := self._call(operation, VAULT, 0, Random(f"{self.seed} {path}"), path))
+                    if not is_set(call.request, path):
+                        missed.add((operation, path))
+                    if call.outcome == OK and touches_protected(call, self.pools.mine.account):
+                        self.scenario.after_change(operation)
+            self.scenario.caller.close_streams()
+        self.scenario.collect()
+        return missed
+
+    def _call(self, operation: str, subject: Names, mixing: float, random: Random, wanted: Path = ()) -> Call:
         caller, method = self.scenario.caller, OPERATIONS[operation]
         draw = Draw(self.pools, random, subject, mixing, FOREIGN.text(len(caller.calls)))
-        request = generate(method, method.input_type, draw)
+        request = generate(method, method.input_type, draw, wanted)
         as_role = random.random() < 0.1 and mixing > 0
         caller.session_token = self.pools.seen.get("AssumeRole.session_token", "") if as_role else ""
         call = caller.call(operation, **request)

@@ -1059,7 +1059,7 @@ var File_bascule_v1_api_destinations_proto protoreflect.FileDescriptor
 const file_bascule_v1_api_destinations_proto_rawDesc = "" +
 	"\n" +
 	"!bascule/v1/api_destinations.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x04\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x04\n" +
 	"\x0eApiDestination\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12'\n" +
 	"\x03arn\x18\x02 \x01(\tB\x15\xca\xc1\x18\x11ApiDestinationArnR\x03arn\x12N\n" +
@@ -1073,40 +1073,40 @@ const file_bascule_v1_api_destinations_proto_rawDesc = "" +
 	"\vdescription\x18\x03 \x01(\tR\vdescription\x12?\n" +
 	"\rcreation_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xce\x03\n" +
-	"\x1bCreateApiDestinationRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12+\n" +
-	"\x0econnection_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x125\n" +
-	"\x13invocation_endpoint\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x02R\x12invocationEndpoint\x127\n" +
-	"\vhttp_method\x18\x05 \x01(\x0e2\x16.bascule.v1.HttpMethodR\n" +
-	"httpMethod\x12F\n" +
-	" invocation_rate_limit_per_second\x18\x06 \x01(\rR\x1cinvocationRateLimitPerSecond\x12>\n" +
-	"\fcloud_events\x18\a \x01(\x0e2\x1b.bascule.v1.CloudEventsModeR\vcloudEvents\x12#\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xfa\x03\n" +
+	"\x1bCreateApiDestinationRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12/\n" +
+	"\x0econnection_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\rconnectionArn\x129\n" +
+	"\x13invocation_endpoint\x18\x04 \x01(\tB\b\xf0\xc1\x18\x02\xf8\xc1\x18\x02R\x12invocationEndpoint\x12=\n" +
+	"\vhttp_method\x18\x05 \x01(\x0e2\x16.bascule.v1.HttpMethodB\x04\xf8\xc1\x18\x01R\n" +
+	"httpMethod\x12L\n" +
+	" invocation_rate_limit_per_second\x18\x06 \x01(\rB\x04\xf8\xc1\x18\x01R\x1cinvocationRateLimitPerSecond\x12D\n" +
+	"\fcloud_events\x18\a \x01(\x0e2\x1b.bascule.v1.CloudEventsModeB\x04\xf8\xc1\x18\x01R\vcloudEvents\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x8e\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x8e\x01\n" +
 	"\x1cCreateApiDestinationResponse\x12I\n" +
 	"\x0fapi_destination\x18\x01 \x01(\v2\x1a.bascule.v1.ApiDestinationB\x04\xd0\xc1\x18\x01R\x0eapiDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Z\n" +
-	"\x1dDescribeApiDestinationRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"d\n" +
+	"\x1dDescribeApiDestinationRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"k\n" +
 	"\x1eDescribeApiDestinationResponse\x12I\n" +
-	"\x0fapi_destination\x18\x01 \x01(\v2\x1a.bascule.v1.ApiDestinationB\x04\xd0\xc1\x18\x01R\x0eapiDestination\"\xd8\x04\n" +
-	"\x1bUpdateApiDestinationRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x120\n" +
-	"\x0econnection_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\rconnectionArn\x88\x01\x01\x12:\n" +
-	"\x13invocation_endpoint\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x02H\x02R\x12invocationEndpoint\x88\x01\x01\x127\n" +
-	"\vhttp_method\x18\x05 \x01(\x0e2\x16.bascule.v1.HttpMethodR\n" +
-	"httpMethod\x12K\n" +
-	" invocation_rate_limit_per_second\x18\x06 \x01(\rH\x03R\x1cinvocationRateLimitPerSecond\x88\x01\x01\x12C\n" +
-	"\fcloud_events\x18\a \x01(\x0e2\x1b.bascule.v1.CloudEventsModeH\x04R\vcloudEvents\x88\x01\x01\x12#\n" +
+	"\x0fapi_destination\x18\x01 \x01(\v2\x1a.bascule.v1.ApiDestinationB\x04\xd0\xc1\x18\x01R\x0eapiDestination\"\x84\x05\n" +
+	"\x1bUpdateApiDestinationRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x124\n" +
+	"\x0econnection_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02H\x01R\rconnectionArn\x88\x01\x01\x12>\n" +
+	"\x13invocation_endpoint\x18\x04 \x01(\tB\b\xf0\xc1\x18\x02\xf8\xc1\x18\x02H\x02R\x12invocationEndpoint\x88\x01\x01\x12=\n" +
+	"\vhttp_method\x18\x05 \x01(\x0e2\x16.bascule.v1.HttpMethodB\x04\xf8\xc1\x18\x01R\n" +
+	"httpMethod\x12Q\n" +
+	" invocation_rate_limit_per_second\x18\x06 \x01(\rB\x04\xf8\xc1\x18\x01H\x03R\x1cinvocationRateLimitPerSecond\x88\x01\x01\x12I\n" +
+	"\fcloud_events\x18\a \x01(\x0e2\x1b.bascule.v1.CloudEventsModeB\x04\xf8\xc1\x18\x01H\x04R\vcloudEvents\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x11\n" +
 	"\x0f_connection_arnB\x16\n" +
 	"\x14_invocation_endpointB#\n" +
@@ -1114,24 +1114,24 @@ const file_bascule_v1_api_destinations_proto_rawDesc = "" +
 	"\r_cloud_events\"\x8e\x01\n" +
 	"\x1cUpdateApiDestinationResponse\x12I\n" +
 	"\x0fapi_destination\x18\x01 \x01(\v2\x1a.bascule.v1.ApiDestinationB\x04\xd0\xc1\x18\x01R\x0eapiDestination\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x01\n" +
-	"\x1bDeleteApiDestinationRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8f\x01\n" +
+	"\x1bDeleteApiDestinationRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"t\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"t\n" +
 	"\x1cDeleteApiDestinationResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xeb\x01\n" +
-	"\x1aListApiDestinationsRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12+\n" +
-	"\x0econnection_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x81\x02\n" +
+	"\x1aListApiDestinationsRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12/\n" +
+	"\x0econnection_arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\rconnectionArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x9b\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x9b\x01\n" +
 	"\x1bListApiDestinationsResponse\x12E\n" +
 	"\x10api_destinations\x18\x01 \x03(\v2\x1a.bascule.v1.ApiDestinationR\x0fapiDestinations\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken*\x82\x01\n" +
@@ -1230,6 +1230,7 @@ func file_bascule_v1_api_destinations_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_api_destinations_proto_msgTypes[5].OneofWrappers = []any{}

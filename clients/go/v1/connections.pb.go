@@ -2789,84 +2789,84 @@ var File_bascule_v1_connections_proto protoreflect.FileDescriptor
 const file_bascule_v1_connections_proto_rawDesc = "" +
 	"\n" +
 	"\x1cbascule/v1/connections.proto\x12\n" +
-	"bascule.v1\x1a!bascule/v1/api_destinations.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xbd\x01\n" +
-	"\x13ConnectionParameter\x120\n" +
-	"\x05place\x18\x01 \x01(\x0e2\x1a.bascule.v1.ParameterPlaceR\x05place\x12\x16\n" +
-	"\x03key\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03key\x12%\n" +
-	"\x05plain\x18\x03 \x01(\tB\r\xca\xc1\x18\x05Value\xf0\xc1\x18\x05H\x00R\x05plain\x12,\n" +
-	"\x06secret\x18\x04 \x01(\v2\x12.bascule.v1.SecretH\x00R\x06secretB\a\n" +
+	"bascule.v1\x1a!bascule/v1/api_destinations.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd1\x01\n" +
+	"\x13ConnectionParameter\x126\n" +
+	"\x05place\x18\x01 \x01(\x0e2\x1a.bascule.v1.ParameterPlaceB\x04\xf8\xc1\x18\x02R\x05place\x12\x1a\n" +
+	"\x03key\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x03key\x12)\n" +
+	"\x05plain\x18\x03 \x01(\tB\x11\xca\xc1\x18\x05Value\xf0\xc1\x18\x05\xf8\xc1\x18\x02H\x00R\x05plain\x122\n" +
+	"\x06secret\x18\x04 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02H\x00R\x06secretB\a\n" +
 	"\x05value\"\x9b\x01\n" +
 	"\x17ConnectionParameterView\x120\n" +
 	"\x05place\x18\x01 \x01(\x0e2\x1a.bascule.v1.ParameterPlaceR\x05place\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x03 \x01(\tR\x05value\x12&\n" +
-	"\x0fis_value_secret\x18\x04 \x01(\bR\risValueSecret\"u\n" +
-	"\x13ApiKeyAuthorization\x12&\n" +
-	"\fapi_key_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"apiKeyName\x126\n" +
-	"\rapi_key_value\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\vapiKeyValue\"f\n" +
-	"\x12BasicAuthorization\x12 \n" +
-	"\busername\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\busername\x12.\n" +
-	"\bpassword\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\bpassword\"\x84\x03\n" +
-	"\x16OAuthClientCredentials\x12;\n" +
-	"\x16authorization_endpoint\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x02R\x15authorizationEndpoint\x127\n" +
-	"\vhttp_method\x18\x02 \x01(\x0e2\x16.bascule.v1.HttpMethodR\n" +
-	"httpMethod\x12>\n" +
-	"\tclient_id\x18\x03 \x01(\tB!\xca\xc1\x18\x19ClientParameters.ClientID\xf0\xc1\x18\x05R\bclientId\x12Z\n" +
-	"\rclient_secret\x18\x04 \x01(\v2\x12.bascule.v1.SecretB!\xca\xc1\x18\x1dClientParameters.ClientSecretR\fclientSecret\x12X\n" +
+	"\x0fis_value_secret\x18\x04 \x01(\bR\risValueSecret\"\x7f\n" +
+	"\x13ApiKeyAuthorization\x12*\n" +
+	"\fapi_key_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\n" +
+	"apiKeyName\x12<\n" +
+	"\rapi_key_value\x18\x02 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\vapiKeyValue\"p\n" +
+	"\x12BasicAuthorization\x12$\n" +
+	"\busername\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\busername\x124\n" +
+	"\bpassword\x18\x02 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\bpassword\"\x9a\x03\n" +
+	"\x16OAuthClientCredentials\x12?\n" +
+	"\x16authorization_endpoint\x18\x01 \x01(\tB\b\xf0\xc1\x18\x02\xf8\xc1\x18\x02R\x15authorizationEndpoint\x12=\n" +
+	"\vhttp_method\x18\x02 \x01(\x0e2\x16.bascule.v1.HttpMethodB\x04\xf8\xc1\x18\x02R\n" +
+	"httpMethod\x12B\n" +
+	"\tclient_id\x18\x03 \x01(\tB%\xca\xc1\x18\x19ClientParameters.ClientID\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\bclientId\x12^\n" +
+	"\rclient_secret\x18\x04 \x01(\v2\x12.bascule.v1.SecretB%\xca\xc1\x18\x1dClientParameters.ClientSecret\xf8\xc1\x18\x02R\fclientSecret\x12\\\n" +
 	"\n" +
-	"parameters\x18\x05 \x03(\v2\x1f.bascule.v1.ConnectionParameterB\x17\xca\xc1\x18\x13OAuthHttpParametersR\n" +
-	"parameters\"R\n" +
-	"\x0eSigningSecrets\x12@\n" +
-	"\asecrets\x18\x01 \x03(\v2\x12.bascule.v1.SecretB\x12\xca\xc1\x18\x0eSigningSecretsR\asecrets\"\xb1\x01\n" +
-	"\fAwsAccessKey\x12(\n" +
-	"\raccess_key_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x03R\vaccessKeyId\x12>\n" +
-	"\x11secret_access_key\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\x0fsecretAccessKey\x127\n" +
-	"\rsession_token\x18\x03 \x01(\v2\x12.bascule.v1.SecretR\fsessionToken\"S\n" +
-	"\x0eAwsWebIdentity\x12\x1f\n" +
-	"\brole_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aroleArn\x12 \n" +
-	"\baudience\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\baudience\"\x14\n" +
-	"\x12AwsNodeCredentials\"\xda\x02\n" +
-	"\x10AwsAuthorization\x12#\n" +
+	"parameters\x18\x05 \x03(\v2\x1f.bascule.v1.ConnectionParameterB\x1b\xca\xc1\x18\x13OAuthHttpParameters\xf8\xc1\x18\x02R\n" +
+	"parameters\"V\n" +
+	"\x0eSigningSecrets\x12D\n" +
+	"\asecrets\x18\x01 \x03(\v2\x12.bascule.v1.SecretB\x16\xca\xc1\x18\x0eSigningSecrets\xf8\xc1\x18\x02R\asecrets\"\xc1\x01\n" +
+	"\fAwsAccessKey\x12,\n" +
+	"\raccess_key_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x03\xf8\xc1\x18\x02R\vaccessKeyId\x12D\n" +
+	"\x11secret_access_key\x18\x02 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\x0fsecretAccessKey\x12=\n" +
+	"\rsession_token\x18\x03 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\fsessionToken\"[\n" +
+	"\x0eAwsWebIdentity\x12#\n" +
+	"\brole_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\aroleArn\x12$\n" +
+	"\baudience\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\baudience\"\x14\n" +
+	"\x12AwsNodeCredentials\"\xfc\x02\n" +
+	"\x10AwsAuthorization\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12\x1c\n" +
-	"\x06region\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06region\x12 \n" +
-	"\bservices\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\bservices\x12 \n" +
-	"\bendpoint\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x02R\bendpoint\x129\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\taccountId\x12 \n" +
+	"\x06region\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x06region\x12$\n" +
+	"\bservices\x18\x03 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\bservices\x12$\n" +
+	"\bendpoint\x18\x04 \x01(\tB\b\xf0\xc1\x18\x02\xf8\xc1\x18\x02R\bendpoint\x12?\n" +
 	"\n" +
-	"access_key\x18\x05 \x01(\v2\x18.bascule.v1.AwsAccessKeyH\x00R\taccessKey\x12?\n" +
-	"\fweb_identity\x18\x06 \x01(\v2\x1a.bascule.v1.AwsWebIdentityH\x00R\vwebIdentity\x124\n" +
-	"\x04node\x18\a \x01(\v2\x1e.bascule.v1.AwsNodeCredentialsH\x00R\x04nodeB\r\n" +
-	"\vcredentials\":\n" +
-	"\x16RoleTokenAuthorization\x12 \n" +
-	"\baudience\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\baudience\">\n" +
-	"\x12TokenAuthorization\x12(\n" +
-	"\x05token\x18\x01 \x01(\v2\x12.bascule.v1.SecretR\x05token\"\x11\n" +
-	"\x0fNoAuthorization\"j\n" +
-	"\x11NkeyAuthorization\x12&\n" +
-	"\x04seed\x18\x01 \x01(\v2\x12.bascule.v1.SecretR\x04seed\x12-\n" +
-	"\buser_jwt\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\auserJwt\"\xcd\x01\n" +
-	"\rConnectionTls\x12-\n" +
-	"\x0fca_certificates\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\x0ecaCertificates\x123\n" +
-	"\x12client_certificate\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\x11clientCertificate\x121\n" +
+	"access_key\x18\x05 \x01(\v2\x18.bascule.v1.AwsAccessKeyB\x04\xf8\xc1\x18\x02H\x00R\taccessKey\x12E\n" +
+	"\fweb_identity\x18\x06 \x01(\v2\x1a.bascule.v1.AwsWebIdentityB\x04\xf8\xc1\x18\x02H\x00R\vwebIdentity\x12:\n" +
+	"\x04node\x18\a \x01(\v2\x1e.bascule.v1.AwsNodeCredentialsB\x04\xf8\xc1\x18\x02H\x00R\x04nodeB\r\n" +
+	"\vcredentials\">\n" +
+	"\x16RoleTokenAuthorization\x12$\n" +
+	"\baudience\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\baudience\"D\n" +
+	"\x12TokenAuthorization\x12.\n" +
+	"\x05token\x18\x01 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\x05token\"\x11\n" +
+	"\x0fNoAuthorization\"v\n" +
+	"\x11NkeyAuthorization\x12,\n" +
+	"\x04seed\x18\x01 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\x04seed\x123\n" +
+	"\buser_jwt\x18\x02 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\auserJwt\"\xdf\x01\n" +
+	"\rConnectionTls\x121\n" +
+	"\x0fca_certificates\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\x0ecaCertificates\x127\n" +
+	"\x12client_certificate\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\x11clientCertificate\x127\n" +
 	"\n" +
-	"client_key\x18\x03 \x01(\v2\x12.bascule.v1.SecretR\tclientKey\x12%\n" +
-	"\vserver_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"serverName\"\x91\x06\n" +
-	"\x17ConnectionAuthorization\x12T\n" +
-	"\aapi_key\x18\x01 \x01(\v2\x1f.bascule.v1.ApiKeyAuthorizationB\x18\xca\xc1\x18\x14ApiKeyAuthParametersH\x00R\x06apiKey\x12O\n" +
-	"\x05basic\x18\x02 \x01(\v2\x1e.bascule.v1.BasicAuthorizationB\x17\xca\xc1\x18\x13BasicAuthParametersH\x00R\x05basic\x12O\n" +
-	"\x05oauth\x18\x03 \x01(\v2\".bascule.v1.OAuthClientCredentialsB\x13\xca\xc1\x18\x0fOAuthParametersH\x00R\x05oauth\x12<\n" +
-	"\asigning\x18\x04 \x01(\v2\x1a.bascule.v1.SigningSecretsB\x04\xd0\xc1\x18\x01H\x00R\asigning\x120\n" +
-	"\x03aws\x18\x06 \x01(\v2\x1c.bascule.v1.AwsAuthorizationH\x00R\x03aws\x12C\n" +
+	"client_key\x18\x03 \x01(\v2\x12.bascule.v1.SecretB\x04\xf8\xc1\x18\x02R\tclientKey\x12)\n" +
+	"\vserver_name\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\n" +
+	"serverName\"\xc9\x06\n" +
+	"\x17ConnectionAuthorization\x12X\n" +
+	"\aapi_key\x18\x01 \x01(\v2\x1f.bascule.v1.ApiKeyAuthorizationB\x1c\xca\xc1\x18\x14ApiKeyAuthParameters\xf8\xc1\x18\x02H\x00R\x06apiKey\x12S\n" +
+	"\x05basic\x18\x02 \x01(\v2\x1e.bascule.v1.BasicAuthorizationB\x1b\xca\xc1\x18\x13BasicAuthParameters\xf8\xc1\x18\x02H\x00R\x05basic\x12S\n" +
+	"\x05oauth\x18\x03 \x01(\v2\".bascule.v1.OAuthClientCredentialsB\x17\xca\xc1\x18\x0fOAuthParameters\xf8\xc1\x18\x02H\x00R\x05oauth\x12@\n" +
+	"\asigning\x18\x04 \x01(\v2\x1a.bascule.v1.SigningSecretsB\b\xd0\xc1\x18\x01\xf8\xc1\x18\x02H\x00R\asigning\x126\n" +
+	"\x03aws\x18\x06 \x01(\v2\x1c.bascule.v1.AwsAuthorizationB\x04\xf8\xc1\x18\x02H\x00R\x03aws\x12I\n" +
 	"\n" +
-	"role_token\x18\a \x01(\v2\".bascule.v1.RoleTokenAuthorizationH\x00R\troleToken\x126\n" +
-	"\x05token\x18\b \x01(\v2\x1e.bascule.v1.TokenAuthorizationH\x00R\x05token\x121\n" +
-	"\x04none\x18\t \x01(\v2\x1b.bascule.v1.NoAuthorizationH\x00R\x04none\x123\n" +
+	"role_token\x18\a \x01(\v2\".bascule.v1.RoleTokenAuthorizationB\x04\xf8\xc1\x18\x02H\x00R\troleToken\x12<\n" +
+	"\x05token\x18\b \x01(\v2\x1e.bascule.v1.TokenAuthorizationB\x04\xf8\xc1\x18\x02H\x00R\x05token\x127\n" +
+	"\x04none\x18\t \x01(\v2\x1b.bascule.v1.NoAuthorizationB\x04\xf8\xc1\x18\x02H\x00R\x04none\x129\n" +
 	"\x04nkey\x18\n" +
-	" \x01(\v2\x1d.bascule.v1.NkeyAuthorizationH\x00R\x04nkey\x12+\n" +
-	"\x03tls\x18\v \x01(\v2\x19.bascule.v1.ConnectionTlsR\x03tls\x12r\n" +
-	"\x15invocation_parameters\x18\x05 \x03(\v2\x1f.bascule.v1.ConnectionParameterB\x1c\xca\xc1\x18\x18InvocationHttpParametersR\x14invocationParametersB\b\n" +
+	" \x01(\v2\x1d.bascule.v1.NkeyAuthorizationB\x04\xf8\xc1\x18\x02H\x00R\x04nkey\x121\n" +
+	"\x03tls\x18\v \x01(\v2\x19.bascule.v1.ConnectionTlsB\x04\xf8\xc1\x18\x02R\x03tls\x12v\n" +
+	"\x15invocation_parameters\x18\x05 \x03(\v2\x1f.bascule.v1.ConnectionParameterB \xca\xc1\x18\x18InvocationHttpParameters\xf8\xc1\x18\x02R\x14invocationParametersB\b\n" +
 	"\x06method\"\xda\x02\n" +
 	"\x14AwsAuthorizationView\x12\x1d\n" +
 	"\n" +
@@ -2915,39 +2915,39 @@ const file_bascule_v1_connections_proto_rawDesc = "" +
 	"\rcreation_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x12L\n" +
 	"\x14last_authorized_time\x18\n" +
-	" \x01(\v2\x1a.google.protobuf.TimestampR\x12lastAuthorizedTime\"\xd6\x02\n" +
-	"\x17CreateConnectionRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12]\n" +
-	"\rauthorization\x18\x03 \x01(\v2#.bascule.v1.ConnectionAuthorizationB\x12\xca\xc1\x18\x0eAuthParametersR\rauthorization\x122\n" +
-	"\x12kms_key_identifier\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12\x1c\n" +
-	"\x06policy\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12#\n" +
+	" \x01(\v2\x1a.google.protobuf.TimestampR\x12lastAuthorizedTime\"\xf4\x02\n" +
+	"\x17CreateConnectionRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12a\n" +
+	"\rauthorization\x18\x03 \x01(\v2#.bascule.v1.ConnectionAuthorizationB\x16\xca\xc1\x18\x0eAuthParameters\xf8\xc1\x18\x02R\rauthorization\x126\n" +
+	"\x12kms_key_identifier\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x10kmsKeyIdentifier\x12 \n" +
+	"\x06policy\x18\x05 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06policy\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb4\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xb4\x01\n" +
 	"\x18CreateConnectionResponse\x12<\n" +
 	"\n" +
 	"connection\x18\x01 \x01(\v2\x16.bascule.v1.ConnectionB\x04\xd0\xc1\x18\x01R\n" +
 	"connection\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"V\n" +
-	"\x19DescribeConnectionRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"`\n" +
+	"\x19DescribeConnectionRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"Z\n" +
 	"\x1aDescribeConnectionResponse\x12<\n" +
 	"\n" +
 	"connection\x18\x01 \x01(\v2\x16.bascule.v1.ConnectionB\x04\xd0\xc1\x18\x01R\n" +
-	"connection\"\x97\x03\n" +
-	"\x17UpdateConnectionRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12]\n" +
-	"\rauthorization\x18\x03 \x01(\v2#.bascule.v1.ConnectionAuthorizationB\x12\xca\xc1\x18\x0eAuthParametersR\rauthorization\x127\n" +
-	"\x12kms_key_identifier\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x10kmsKeyIdentifier\x88\x01\x01\x12!\n" +
-	"\x06policy\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01H\x02R\x06policy\x88\x01\x01\x12#\n" +
+	"connection\"\xb5\x03\n" +
+	"\x17UpdateConnectionRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12a\n" +
+	"\rauthorization\x18\x03 \x01(\v2#.bascule.v1.ConnectionAuthorizationB\x16\xca\xc1\x18\x0eAuthParameters\xf8\xc1\x18\x02R\rauthorization\x12;\n" +
+	"\x12kms_key_identifier\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x01R\x10kmsKeyIdentifier\x88\x01\x01\x12%\n" +
+	"\x06policy\x18\x05 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x02R\x06policy\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x15\n" +
 	"\x13_kms_key_identifierB\t\n" +
 	"\a_policy\"\xb4\x01\n" +
@@ -2956,31 +2956,31 @@ const file_bascule_v1_connections_proto_rawDesc = "" +
 	"connection\x18\x01 \x01(\v2\x16.bascule.v1.ConnectionB\x04\xd0\xc1\x18\x01R\n" +
 	"connection\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"}\n" +
-	"\x17DeleteConnectionRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x01\n" +
+	"\x17DeleteConnectionRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"?\n" +
 	"\x18DeleteConnectionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x82\x02\n" +
-	"\x16ListConnectionsRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12F\n" +
-	"\x10connection_state\x18\x02 \x01(\x0e2\x1b.bascule.v1.ConnectionStateR\x0fconnectionState\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9a\x02\n" +
+	"\x16ListConnectionsRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12L\n" +
+	"\x10connection_state\x18\x02 \x01(\x0e2\x1b.bascule.v1.ConnectionStateB\x04\xf8\xc1\x18\x01R\x0fconnectionState\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x8a\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x8a\x01\n" +
 	"\x17ListConnectionsResponse\x128\n" +
 	"\vconnections\x18\x01 \x03(\v2\x16.bascule.v1.ConnectionR\vconnections\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x82\x01\n" +
-	"\x1cDeauthorizeConnectionRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x90\x01\n" +
+	"\x1cDeauthorizeConnectionRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x82\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x82\x01\n" +
 	"\x1dDeauthorizeConnectionResponse\x12<\n" +
 	"\n" +
 	"connection\x18\x01 \x01(\v2\x16.bascule.v1.ConnectionB\x04\xd0\xc1\x18\x01R\n" +
@@ -3158,6 +3158,7 @@ func file_bascule_v1_connections_proto_init() {
 	}
 	file_bascule_v1_api_destinations_proto_init()
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_secret_proto_init()

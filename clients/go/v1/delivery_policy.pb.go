@@ -131,14 +131,14 @@ var File_bascule_v1_delivery_policy_proto protoreflect.FileDescriptor
 const file_bascule_v1_delivery_policy_proto_rawDesc = "" +
 	"\n" +
 	" bascule/v1/delivery_policy.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\"\xdf\x01\n" +
-	"\vRetryPolicy\x129\n" +
-	"\x16maximum_retry_attempts\x18\x01 \x01(\rH\x00R\x14maximumRetryAttempts\x88\x01\x01\x12\\\n" +
-	"\x19maximum_event_age_seconds\x18\x02 \x01(\rB\x1c\xca\xc1\x18\x18MaximumEventAgeInSecondsH\x01R\x16maximumEventAgeSeconds\x88\x01\x01B\x19\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\"\xe9\x01\n" +
+	"\vRetryPolicy\x12?\n" +
+	"\x16maximum_retry_attempts\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x04H\x00R\x14maximumRetryAttempts\x88\x01\x01\x12`\n" +
+	"\x19maximum_event_age_seconds\x18\x02 \x01(\rB \xca\xc1\x18\x18MaximumEventAgeInSeconds\xf8\xc1\x18\x04H\x01R\x16maximumEventAgeSeconds\x88\x01\x01B\x19\n" +
 	"\x17_maximum_retry_attemptsB\x1c\n" +
-	"\x1a_maximum_event_age_seconds\"*\n" +
-	"\x10DeadLetterConfig\x12\x16\n" +
-	"\x03arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x03arnb\x06proto3"
+	"\x1a_maximum_event_age_seconds\".\n" +
+	"\x10DeadLetterConfig\x12\x1a\n" +
+	"\x03arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x03arnb\x06proto3"
 
 var (
 	file_bascule_v1_delivery_policy_proto_rawDescOnce sync.Once
@@ -171,6 +171,7 @@ func file_bascule_v1_delivery_policy_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_delivery_policy_proto_msgTypes[0].OneofWrappers = []any{}
 	type x struct{}

@@ -1188,7 +1188,7 @@ var File_bascule_v1_discoverers_proto protoreflect.FileDescriptor
 const file_bascule_v1_discoverers_proto_rawDesc = "" +
 	"\n" +
 	"\x1cbascule/v1/discoverers.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/schemas.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfa\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/schemas.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfa\x03\n" +
 	"\n" +
 	"Discoverer\x12$\n" +
 	"\x04name\x18\x01 \x01(\tB\x10\xca\xc1\x18\fDiscovererIdR\x04name\x12#\n" +
@@ -1202,17 +1202,17 @@ const file_bascule_v1_discoverers_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc4\x03\n" +
-	"\x17CreateDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12.\n" +
-	"\x13skip_other_accounts\x18\x04 \x01(\bR\x11skipOtherAccounts\x121\n" +
-	"\x05state\x18\x05 \x01(\x0e2\x1b.bascule.v1.DiscovererStateR\x05state\x12G\n" +
-	"\x04tags\x18\x06 \x03(\v2-.bascule.v1.CreateDiscovererRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xea\x03\n" +
+	"\x17CreateDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12,\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\veventBusArn\x124\n" +
+	"\x13skip_other_accounts\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x03R\x11skipOtherAccounts\x127\n" +
+	"\x05state\x18\x05 \x01(\x0e2\x1b.bascule.v1.DiscovererStateB\x04\xf8\xc1\x18\x03R\x05state\x12K\n" +
+	"\x04tags\x18\x06 \x03(\v2-.bascule.v1.CreateDiscovererRequest.TagsEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"}\n" +
@@ -1220,71 +1220,71 @@ const file_bascule_v1_discoverers_proto_rawDesc = "" +
 	"\n" +
 	"discoverer\x18\x01 \x01(\v2\x16.bascule.v1.DiscovererB\x04\xd0\xc1\x18\x01R\n" +
 	"discoverer\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"f\n" +
-	"\x19DescribeDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
+	"\x19DescribeDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"Z\n" +
 	"\x1aDescribeDiscovererResponse\x12<\n" +
 	"\n" +
 	"discoverer\x18\x01 \x01(\v2\x16.bascule.v1.DiscovererB\x04\xd0\xc1\x18\x01R\n" +
-	"discoverer\"\x97\x02\n" +
-	"\x17UpdateDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x123\n" +
-	"\x13skip_other_accounts\x18\x04 \x01(\bH\x01R\x11skipOtherAccounts\x88\x01\x01\x12#\n" +
+	"discoverer\"\xaf\x02\n" +
+	"\x17UpdateDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x129\n" +
+	"\x13skip_other_accounts\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x03H\x01R\x11skipOtherAccounts\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x16\n" +
 	"\x14_skip_other_accounts\"}\n" +
 	"\x18UpdateDiscovererResponse\x12<\n" +
 	"\n" +
 	"discoverer\x18\x01 \x01(\v2\x16.bascule.v1.DiscovererB\x04\xd0\xc1\x18\x01R\n" +
 	"discoverer\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8d\x01\n" +
-	"\x17DeleteDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x01\n" +
+	"\x17DeleteDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"?\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"?\n" +
 	"\x18DeleteDiscovererResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe4\x01\n" +
-	"\x16ListDiscoverersRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12(\n" +
-	"\revent_bus_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\veventBusArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xfa\x01\n" +
+	"\x16ListDiscoverersRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12,\n" +
+	"\revent_bus_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\veventBusArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x8a\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x8a\x01\n" +
 	"\x17ListDiscoverersResponse\x128\n" +
 	"\vdiscoverers\x18\x01 \x03(\v2\x16.bascule.v1.DiscovererR\vdiscoverers\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x8c\x01\n" +
-	"\x16StartDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x9a\x01\n" +
+	"\x16StartDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"|\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"|\n" +
 	"\x17StartDiscovererResponse\x12<\n" +
 	"\n" +
 	"discoverer\x18\x01 \x01(\v2\x16.bascule.v1.DiscovererB\x04\xd0\xc1\x18\x01R\n" +
 	"discoverer\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x01\n" +
-	"\x15StopDiscovererRequest\x12(\n" +
-	"\x04name\x18\x01 \x01(\tB\x14\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x99\x01\n" +
+	"\x15StopDiscovererRequest\x12,\n" +
+	"\x04name\x18\x01 \x01(\tB\x18\xca\xc1\x18\fDiscovererId\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"{\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"{\n" +
 	"\x16StopDiscovererResponse\x12<\n" +
 	"\n" +
 	"discoverer\x18\x01 \x01(\v2\x16.bascule.v1.DiscovererB\x04\xd0\xc1\x18\x01R\n" +
 	"discoverer\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"f\n" +
-	"\x1aGetDiscoveredSchemaRequest\x12\x1c\n" +
-	"\x06events\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x06events\x12*\n" +
-	"\x04type\x18\x02 \x01(\x0e2\x16.bascule.v1.SchemaTypeR\x04type\"7\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"p\n" +
+	"\x1aGetDiscoveredSchemaRequest\x12 \n" +
+	"\x06events\x18\x01 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x06events\x120\n" +
+	"\x04type\x18\x02 \x01(\x0e2\x16.bascule.v1.SchemaTypeB\x04\xf8\xc1\x18\x01R\x04type\"7\n" +
 	"\x1bGetDiscoveredSchemaResponse\x12\x18\n" +
 	"\acontent\x18\x01 \x01(\tR\acontent*o\n" +
 	"\x0fDiscovererState\x12 \n" +
@@ -1382,6 +1382,7 @@ func file_bascule_v1_discoverers_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_schemas_proto_init()
 	file_bascule_v1_discoverers_proto_msgTypes[5].OneofWrappers = []any{}

@@ -1521,7 +1521,7 @@ var File_bascule_v1_event_sources_proto protoreflect.FileDescriptor
 const file_bascule_v1_event_sources_proto_rawDesc = "" +
 	"\n" +
 	"\x1ebascule/v1/event_sources.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/events.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf2\x02\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x17bascule/v1/events.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf2\x02\n" +
 	"\vEventSource\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x122\n" +
@@ -1532,101 +1532,101 @@ const file_bascule_v1_event_sources_proto_rawDesc = "" +
 	"\x0fpartner_account\x18\x06 \x01(\tR\x0epartnerAccount\x12\x18\n" +
 	"\aaccount\x18\a \x01(\tR\aaccount\x12?\n" +
 	"\rcreation_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12C\n" +
-	"\x0fexpiration_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\"\xa5\x01\n" +
-	"\x1fCreatePartnerEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1e\n" +
-	"\aaccount\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\aaccount\x12#\n" +
+	"\x0fexpiration_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\"\xb7\x01\n" +
+	"\x1fCreatePartnerEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12\"\n" +
+	"\aaccount\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aaccount\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"q\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"q\n" +
 	" CreatePartnerEventSourceResponse\x12(\n" +
 	"\x10event_source_arn\x18\x01 \x01(\tR\x0eeventSourceArn\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
-	"!DescribePartnerEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"h\n" +
+	"!DescribePartnerEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"f\n" +
 	"\"DescribePartnerEventSourceResponse\x12@\n" +
-	"\fevent_source\x18\x01 \x01(\v2\x17.bascule.v1.EventSourceB\x04\xd0\xc1\x18\x01R\veventSource\"\xa5\x01\n" +
-	"\x1fDeletePartnerEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1e\n" +
-	"\aaccount\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\aaccount\x12#\n" +
+	"\fevent_source\x18\x01 \x01(\v2\x17.bascule.v1.EventSourceB\x04\xd0\xc1\x18\x01R\veventSource\"\xb7\x01\n" +
+	"\x1fDeletePartnerEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12\"\n" +
+	"\aaccount\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aaccount\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"x\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"x\n" +
 	" DeletePartnerEventSourceResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc2\x01\n" +
-	"\x1eListPartnerEventSourcesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd4\x01\n" +
+	"\x1eListPartnerEventSourcesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xa5\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xa5\x01\n" +
 	"\x1fListPartnerEventSourcesResponse\x12K\n" +
 	"\x15partner_event_sources\x18\x01 \x03(\v2\x17.bascule.v1.EventSourceR\x13partnerEventSources\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xd4\x01\n" +
-	"%ListPartnerEventSourceAccountsRequest\x120\n" +
-	"\x11event_source_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x0feventSourceName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xe6\x01\n" +
+	"%ListPartnerEventSourceAccountsRequest\x124\n" +
+	"\x11event_source_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0feventSourceName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xbb\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xbb\x01\n" +
 	"&ListPartnerEventSourceAccountsResponse\x12Z\n" +
 	"\x1dpartner_event_source_accounts\x18\x01 \x03(\v2\x17.bascule.v1.EventSourceR\x1apartnerEventSourceAccounts\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xa7\x01\n" +
-	"\x17PutPartnerEventsRequest\x12B\n" +
-	"\aentries\x18\x01 \x03(\v2(.bascule.v1.PutPartnerEventsRequestEntryR\aentries\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xb7\x01\n" +
+	"\x17PutPartnerEventsRequest\x12H\n" +
+	"\aentries\x18\x01 \x03(\v2(.bascule.v1.PutPartnerEventsRequestEntryB\x04\xf8\xc1\x18\x01R\aentries\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xbe\x02\n" +
-	"\x1cPutPartnerEventsRequestEntry\x12\x1c\n" +
-	"\x06source\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
-	"\vdetail_type\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"detailType\x12\x1f\n" +
-	"\x06detail\x18\x03 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\x06detail\x12\"\n" +
-	"\tresources\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x05R\tresources\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12\x14\n" +
-	"\x02id\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x02id\x12*\n" +
-	"\x11signed_at_seconds\x18\a \x01(\x04R\x0fsignedAtSeconds\x12\"\n" +
-	"\tsignature\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\tsignature\"\xda\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xe2\x02\n" +
+	"\x1cPutPartnerEventsRequestEntry\x12 \n" +
+	"\x06source\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x06source\x12)\n" +
+	"\vdetail_type\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"detailType\x12#\n" +
+	"\x06detail\x18\x03 \x01(\tB\v\xf0\xc1\x18\x05\xf8\xc1\x18\x01\x80\x01\x01R\x06detail\x12&\n" +
+	"\tresources\x18\x04 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tresources\x124\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\x04time\x12\x18\n" +
+	"\x02id\x18\x06 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x02id\x120\n" +
+	"\x11signed_at_seconds\x18\a \x01(\x04B\x04\xf8\xc1\x18\x01R\x0fsignedAtSeconds\x12&\n" +
+	"\tsignature\x18\b \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tsignature\"\xda\x01\n" +
 	"\x18PutPartnerEventsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12:\n" +
 	"\aentries\x18\x02 \x03(\v2 .bascule.v1.PutEventsResultEntryR\aentries\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"W\n" +
-	"\x1aDescribeEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"a\n" +
+	"\x1aDescribeEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"_\n" +
 	"\x1bDescribeEventSourceResponse\x12@\n" +
-	"\fevent_source\x18\x01 \x01(\v2\x17.bascule.v1.EventSourceB\x04\xd0\xc1\x18\x01R\veventSource\"\xbb\x01\n" +
-	"\x17ListEventSourcesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\fevent_source\x18\x01 \x01(\v2\x17.bascule.v1.EventSourceB\x04\xd0\xc1\x18\x01R\veventSource\"\xcd\x01\n" +
+	"\x17ListEventSourcesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x8f\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x8f\x01\n" +
 	"\x18ListEventSourcesResponse\x12<\n" +
 	"\revent_sources\x18\x01 \x03(\v2\x17.bascule.v1.EventSourceR\feventSources\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x80\x01\n" +
-	"\x1aActivateEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x8e\x01\n" +
+	"\x1aActivateEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"B\n" +
 	"\x1bActivateEventSourceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x82\x01\n" +
-	"\x1cDeactivateEventSourceRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x90\x01\n" +
+	"\x1cDeactivateEventSourceRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"D\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"D\n" +
 	"\x1dDeactivateEventSourceResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\x95\x01\n" +
 	"\x10EventSourceState\x12\"\n" +
@@ -1735,6 +1735,7 @@ func file_bascule_v1_event_sources_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_events_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()

@@ -261,12 +261,12 @@ var File_bascule_v1_event_streams_proto protoreflect.FileDescriptor
 const file_bascule_v1_event_streams_proto_rawDesc = "" +
 	"\n" +
 	"\x1ebascule/v1/event_streams.proto\x12\n" +
-	"bascule.v1\x1a\x17bascule/v1/events.proto\"\x80\x01\n" +
-	"\x13StreamEventsRequest\x12\x1a\n" +
-	"\bsequence\x18\x01 \x01(\x04R\bsequence\x12.\n" +
-	"\x03put\x18\x02 \x01(\v2\x1c.bascule.v1.PutEventsRequestR\x03put\x12\x1d\n" +
+	"bascule.v1\x1a\x17bascule/v1/effect.proto\x1a\x17bascule/v1/events.proto\"\x92\x01\n" +
+	"\x13StreamEventsRequest\x12 \n" +
+	"\bsequence\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\bsequence\x124\n" +
+	"\x03put\x18\x02 \x01(\v2\x1c.bascule.v1.PutEventsRequestB\x04\xf8\xc1\x18\x01R\x03put\x12#\n" +
 	"\n" +
-	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\"\xc2\x01\n" +
+	"timeout_ms\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\ttimeoutMs\"\xc2\x01\n" +
 	"\x14StreamEventsResponse\x12\x1a\n" +
 	"\bsequence\x18\x01 \x01(\x04R\bsequence\x121\n" +
 	"\x03put\x18\x02 \x01(\v2\x1d.bascule.v1.PutEventsResponseH\x00R\x03put\x122\n" +
@@ -320,6 +320,7 @@ func file_bascule_v1_event_streams_proto_init() {
 	if File_bascule_v1_event_streams_proto != nil {
 		return
 	}
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_events_proto_init()
 	file_bascule_v1_event_streams_proto_msgTypes[1].OneofWrappers = []any{
 		(*StreamEventsResponse_Put)(nil),

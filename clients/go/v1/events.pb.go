@@ -1126,33 +1126,33 @@ var File_bascule_v1_events_proto protoreflect.FileDescriptor
 const file_bascule_v1_events_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/events.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaf\x02\n" +
-	"\x10PutEventsRequest\x12;\n" +
-	"\aentries\x18\x01 \x03(\v2!.bascule.v1.PutEventsRequestEntryR\aentries\x12*\n" +
-	"\x11min_control_index\x18\x02 \x01(\x04R\x0fminControlIndex\x12#\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd3\x02\n" +
+	"\x10PutEventsRequest\x12A\n" +
+	"\aentries\x18\x01 \x03(\v2!.bascule.v1.PutEventsRequestEntryB\x04\xf8\xc1\x18\x01R\aentries\x120\n" +
+	"\x11min_control_index\x18\x02 \x01(\x04B\x04\xf8\xc1\x18\x01R\x0fminControlIndex\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12#\n" +
-	"\rauthorize_all\x18\x03 \x01(\bR\fauthorizeAll\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x12)\n" +
+	"\rauthorize_all\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\fauthorizeAll\x12'\n" +
 	"\n" +
-	"attempt_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\tattemptId\x12\x1e\n" +
-	"\aresolve\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\aresolve\"\xc3\x03\n" +
-	"\x15PutEventsRequestEntry\x12\x1c\n" +
-	"\x06source\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
-	"\vdetail_type\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"detailType\x12\x1c\n" +
-	"\x06detail\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x05R\x06detail\x12\"\n" +
-	"\tresources\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x05R\tresources\x12.\n" +
-	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12*\n" +
-	"\x0eevent_bus_name\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12'\n" +
-	"\ftrace_header\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceHeader\x12&\n" +
-	"\vtraceparent\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceparent\x12$\n" +
+	"attempt_id\x18\x04 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tattemptId\x12\"\n" +
+	"\aresolve\x18\x05 \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\aresolve\"\xf1\x03\n" +
+	"\x15PutEventsRequestEntry\x12 \n" +
+	"\x06source\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x06source\x12)\n" +
+	"\vdetail_type\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\n" +
+	"detailType\x12 \n" +
+	"\x06detail\x18\x03 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x06detail\x12&\n" +
+	"\tresources\x18\x04 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tresources\x124\n" +
+	"\x04time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\x04time\x12.\n" +
+	"\x0eevent_bus_name\x18\x06 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12+\n" +
+	"\ftrace_header\x18\a \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vtraceHeader\x12*\n" +
+	"\vtraceparent\x18\b \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vtraceparent\x12(\n" +
 	"\n" +
-	"tracestate\x18\t \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"tracestate\x12'\n" +
+	"tracestate\x18\t \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\n" +
+	"tracestate\x12+\n" +
 	"\fordering_key\x18\n" +
-	" \x01(\tB\x04\xf0\xc1\x18\x05R\vorderingKey\x12'\n" +
-	"\fclient_token\x18\v \x01(\tB\x04\xf0\xc1\x18\x05R\vclientToken\"\xc4\x01\n" +
+	" \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vorderingKey\x12+\n" +
+	"\fclient_token\x18\v \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vclientToken\"\xc4\x01\n" +
 	"\x11PutEventsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12:\n" +
 	"\aentries\x18\x02 \x03(\v2 .bascule.v1.PutEventsResultEntryR\aentries\x12#\n" +
@@ -1166,11 +1166,11 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\fwarning_code\x18\x04 \x01(\tR\vwarningCode\x12'\n" +
 	"\x0fwarning_message\x18\x05 \x01(\tR\x0ewarningMessage\x12(\n" +
 	"\fdeduplicated\x18\x06 \x01(\bB\x04\xd8\xc1\x18\x01R\fdeduplicated\x12-\n" +
-	"\x0fsequence_number\x18\a \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\"\x9d\x01\n" +
-	"\x11TailEventsRequest\x12*\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12)\n" +
-	"\revent_pattern\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x121\n" +
-	"\x15max_events_per_second\x18\x03 \x01(\rR\x12maxEventsPerSecond\"\xb7\x01\n" +
+	"\x0fsequence_number\x18\a \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\"\xab\x01\n" +
+	"\x11TailEventsRequest\x12.\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12-\n" +
+	"\revent_pattern\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\feventPattern\x127\n" +
+	"\x15max_events_per_second\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\x12maxEventsPerSecond\"\xb7\x01\n" +
 	"\x12TailEventsResponse\x123\n" +
 	"\astarted\x18\x01 \x01(\v2\x17.bascule.v1.TailStartedH\x00R\astarted\x12/\n" +
 	"\x05event\x18\x02 \x01(\v2\x17.bascule.v1.TailedEventH\x00R\x05event\x123\n" +
@@ -1185,10 +1185,10 @@ const file_bascule_v1_events_proto_rawDesc = "" +
 	"\vTailSkipped\x12,\n" +
 	"\x12rate_limited_count\x18\x01 \x01(\x04R\x10rateLimitedCount\x12#\n" +
 	"\roverrun_count\x18\x02 \x01(\x04R\foverrunCount\x12'\n" +
-	"\x0fundecided_count\x18\x03 \x01(\x04R\x0eundecidedCount\"^\n" +
-	"\x0fGetEventRequest\x12\x1f\n" +
-	"\bevent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\"\xfc\x01\n" +
+	"\x0fundecided_count\x18\x03 \x01(\x04R\x0eundecidedCount\"f\n" +
+	"\x0fGetEventRequest\x12#\n" +
+	"\bevent_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aeventId\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\"\xfc\x01\n" +
 	"\x10GetEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\"\n" +
 	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x12?\n" +
@@ -1278,6 +1278,7 @@ func file_bascule_v1_events_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_events_proto_msgTypes[5].OneofWrappers = []any{
 		(*TailEventsResponse_Started)(nil),

@@ -980,7 +980,7 @@ var File_bascule_v1_findings_proto protoreflect.FileDescriptor
 const file_bascule_v1_findings_proto_rawDesc = "" +
 	"\n" +
 	"\x19bascule/v1/findings.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xba\x03\n" +
 	"\bDetector\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12!\n" +
 	"\x03arn\x18\x02 \x01(\tB\x0f\xca\xc1\x18\vDetectorArnR\x03arn\x12 \n" +
@@ -993,65 +993,65 @@ const file_bascule_v1_findings_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x82\x03\n" +
-	"\x15CreateDetectorRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12)\n" +
-	"\x10denial_threshold\x18\x03 \x01(\rR\x0fdenialThreshold\x122\n" +
-	"\x15denial_window_seconds\x18\x04 \x01(\rR\x13denialWindowSeconds\x12E\n" +
-	"\x04tags\x18\x05 \x03(\v2+.bascule.v1.CreateDetectorRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa4\x03\n" +
+	"\x15CreateDetectorRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12/\n" +
+	"\x10denial_threshold\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\x0fdenialThreshold\x128\n" +
+	"\x15denial_window_seconds\x18\x04 \x01(\rB\x04\xf8\xc1\x18\x01R\x13denialWindowSeconds\x12I\n" +
+	"\x04tags\x18\x05 \x03(\v2+.bascule.v1.CreateDetectorRequest.TagsEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"u\n" +
 	"\x16CreateDetectorResponse\x126\n" +
 	"\bdetector\x18\x01 \x01(\v2\x14.bascule.v1.DetectorB\x04\xd0\xc1\x18\x01R\bdetector\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
-	"\x17DescribeDetectorRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
+	"\x17DescribeDetectorRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"R\n" +
 	"\x18DescribeDetectorResponse\x126\n" +
-	"\bdetector\x18\x01 \x01(\v2\x14.bascule.v1.DetectorB\x04\xd0\xc1\x18\x01R\bdetector\"\xd0\x02\n" +
-	"\x15UpdateDetectorRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12.\n" +
-	"\x10denial_threshold\x18\x03 \x01(\rH\x01R\x0fdenialThreshold\x88\x01\x01\x127\n" +
-	"\x15denial_window_seconds\x18\x04 \x01(\rH\x02R\x13denialWindowSeconds\x88\x01\x01\x12#\n" +
+	"\bdetector\x18\x01 \x01(\v2\x14.bascule.v1.DetectorB\x04\xd0\xc1\x18\x01R\bdetector\"\xee\x02\n" +
+	"\x15UpdateDetectorRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x124\n" +
+	"\x10denial_threshold\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x01R\x0fdenialThreshold\x88\x01\x01\x12=\n" +
+	"\x15denial_window_seconds\x18\x04 \x01(\rB\x04\xf8\xc1\x18\x01H\x02R\x13denialWindowSeconds\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x13\n" +
 	"\x11_denial_thresholdB\x18\n" +
 	"\x16_denial_window_seconds\"u\n" +
 	"\x16UpdateDetectorResponse\x126\n" +
 	"\bdetector\x18\x01 \x01(\v2\x14.bascule.v1.DetectorB\x04\xd0\xc1\x18\x01R\bdetector\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"{\n" +
-	"\x15DeleteDetectorRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
+	"\x15DeleteDetectorRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"=\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"=\n" +
 	"\x16DeleteDetectorResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb8\x01\n" +
-	"\x14ListDetectorsRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xca\x01\n" +
+	"\x14ListDetectorsRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x82\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x82\x01\n" +
 	"\x15ListDetectorsResponse\x122\n" +
 	"\tdetectors\x18\x01 \x03(\v2\x14.bascule.v1.DetectorR\tdetectors\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x83\x01\n" +
-	"\x15ImportFindingsRequest\x12 \n" +
-	"\bfindings\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\bfindings\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x91\x01\n" +
+	"\x15ImportFindingsRequest\x12$\n" +
+	"\bfindings\x18\x01 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\bfindings\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa2\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xa2\x01\n" +
 	"\x16ImportFindingsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x125\n" +
 	"\aentries\x18\x02 \x03(\v2\x1b.bascule.v1.ImportedFindingR\aentries\x12#\n" +
@@ -1137,6 +1137,7 @@ func file_bascule_v1_findings_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_findings_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}

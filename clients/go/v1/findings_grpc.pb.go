@@ -36,15 +36,17 @@ const (
 // Manages detectors and imports findings. A finding is an event on the account's default bus, and the event's `id`
 // identifies it. Its detail has these fields, each only where it applies:
 //
-// - `type`: what was found.
-// - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
-// - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
-// - `title`: a sentence for people. Its wording may change.
-// - `resource`: what the finding is about. The event's `resources` has it too.
-// - `principal`: the ARN of the user or role that acted.
-// - `accessKeyId`: the key that was changed, or else the caller's key.
-// - `evidence`: details that depend on the type.
-// - `importedBy` and `original`: the importer's ARN, and the imported document.
+//   - `type`: what was found.
+//   - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
+//   - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
+//   - `title`: a sentence for people. Its wording may change.
+//   - `resource`: what the finding is about. The event's `resources` has it too.
+//   - `principal`: the ARN of the user or role that acted.
+//   - `accessKeyId`: the key that was changed, or else the caller's key.
+//   - `resources`, `principals` and `accessKeyIds`: all that an imported finding names, up to 32 of each. A response
+//     acts on all of them. If there are more, the evidence has `leftOutCount`.
+//   - `evidence`: details that depend on the type.
+//   - `importedBy` and `original`: the importer's ARN, and the imported document.
 //
 // A response target acts only on events of its rule's account and region that came from no other bus. Its input can
 // name the object, and an input transformer can take that name from the event. If its call is denied or the object does
@@ -64,8 +66,11 @@ type FindingsClient interface {
 	//
 	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
 	//     the last five `calls`.
+	//   - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
+	//     other accounts. Those accounts can cause it, so it has no `accessKeyId`.
 	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
-	//     detector is created, or gets a new public policy. The evidence has `message`, `example` and `undecided`.
+	//     detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
+	//     `undecided`. No finding has the value of a condition.
 	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
 	//     evidence has `count` and the first five `statements`.
 	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
@@ -91,8 +96,6 @@ type FindingsClient interface {
 	//
 	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
 	// cannot be stored yet.
-	//
-	// A denial counts for `RepeatedDenials` even if another account's policy caused it.
 	CreateDetector(ctx context.Context, in *CreateDetectorRequest, opts ...grpc.CallOption) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(ctx context.Context, in *DescribeDetectorRequest, opts ...grpc.CallOption) (*DescribeDetectorResponse, error)
@@ -112,22 +115,24 @@ type FindingsClient interface {
 	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
 	// follows:
 	//
-	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
-	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
-	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, passed or a sample.
-	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
-	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
-	// - The event's time is `UpdatedAt`.
+	//   - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	//   - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	//   - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
+	//     passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
+	//   - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	//   - The event's time is `UpdatedAt`.
 	//
 	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
 	// `metadata.product` and the finding's `uid`. It is read as follows:
 	//
-	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
-	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
-	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived or passed.
-	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
-	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
-	// - The event's time is `time`, in milliseconds or seconds.
+	//   - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	//   - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	//   - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
+	//     is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
+	//   - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	//   - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(ctx context.Context, in *ImportFindingsRequest, opts ...grpc.CallOption) (*ImportFindingsResponse, error)
 }
 
@@ -206,15 +211,17 @@ func (c *findingsClient) ImportFindings(ctx context.Context, in *ImportFindingsR
 // Manages detectors and imports findings. A finding is an event on the account's default bus, and the event's `id`
 // identifies it. Its detail has these fields, each only where it applies:
 //
-// - `type`: what was found.
-// - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
-// - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
-// - `title`: a sentence for people. Its wording may change.
-// - `resource`: what the finding is about. The event's `resources` has it too.
-// - `principal`: the ARN of the user or role that acted.
-// - `accessKeyId`: the key that was changed, or else the caller's key.
-// - `evidence`: details that depend on the type.
-// - `importedBy` and `original`: the importer's ARN, and the imported document.
+//   - `type`: what was found.
+//   - `severity`: `INFORMATIONAL`, `LOW`, `MEDIUM`, `HIGH` or `CRITICAL`. A finding in OCSF can also be `UNKNOWN`.
+//   - `status`: `ACTIVE`. An imported finding can also be `CLOSED`.
+//   - `title`: a sentence for people. Its wording may change.
+//   - `resource`: what the finding is about. The event's `resources` has it too.
+//   - `principal`: the ARN of the user or role that acted.
+//   - `accessKeyId`: the key that was changed, or else the caller's key.
+//   - `resources`, `principals` and `accessKeyIds`: all that an imported finding names, up to 32 of each. A response
+//     acts on all of them. If there are more, the evidence has `leftOutCount`.
+//   - `evidence`: details that depend on the type.
+//   - `importedBy` and `original`: the importer's ARN, and the imported document.
 //
 // A response target acts only on events of its rule's account and region that came from no other bus. Its input can
 // name the object, and an input transformer can take that name from the event. If its call is denied or the object does
@@ -234,8 +241,11 @@ type FindingsServer interface {
 	//
 	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
 	//     the last five `calls`.
+	//   - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
+	//     other accounts. Those accounts can cause it, so it has no `accessKeyId`.
 	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
-	//     detector is created, or gets a new public policy. The evidence has `message`, `example` and `undecided`.
+	//     detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
+	//     `undecided`. No finding has the value of a condition.
 	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
 	//     evidence has `count` and the first five `statements`.
 	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
@@ -261,8 +271,6 @@ type FindingsServer interface {
 	//
 	// A detector tracks at most 256 denied callers and 1,000 public resources. It holds at most 2,000 findings that
 	// cannot be stored yet.
-	//
-	// A denial counts for `RepeatedDenials` even if another account's policy caused it.
 	CreateDetector(context.Context, *CreateDetectorRequest) (*CreateDetectorResponse, error)
 	// Returns a detector.
 	DescribeDetector(context.Context, *DescribeDetectorRequest) (*DescribeDetectorResponse, error)
@@ -282,22 +290,24 @@ type FindingsServer interface {
 	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
 	// follows:
 	//
-	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
-	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
-	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, passed or a sample.
-	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
-	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
-	// - The event's time is `UpdatedAt`.
+	//   - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	//   - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	//   - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
+	//     passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
+	//   - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	//   - The event's time is `UpdatedAt`.
 	//
 	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
 	// `metadata.product` and the finding's `uid`. It is read as follows:
 	//
-	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
-	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
-	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived or passed.
-	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
-	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
-	// - The event's time is `time`, in milliseconds or seconds.
+	//   - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	//   - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	//   - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
+	//     is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
+	//   - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	//   - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(context.Context, *ImportFindingsRequest) (*ImportFindingsResponse, error)
 	mustEmbedUnimplementedFindingsServer()
 }

@@ -1694,11 +1694,11 @@ var File_bascule_v1_history_proto protoreflect.FileDescriptor
 const file_bascule_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/history.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"|\n" +
-	"\x13ExplainEventRequest\x12\x1f\n" +
-	"\bevent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aeventId\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
-	"\x04rule\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\"\xa4\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x88\x01\n" +
+	"\x13ExplainEventRequest\x12#\n" +
+	"\bevent_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aeventId\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x04rule\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\"\xa4\x03\n" +
 	"\x14ExplainEventResponse\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12\"\n" +
 	"\revent_bus_arn\x18\x02 \x01(\tR\veventBusArn\x129\n" +
@@ -1772,22 +1772,22 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x05found\x18\x03 \x01(\tB\x03\x80\x01\x01R\x05found\"q\n" +
 	"\x0fHistoryCoverage\x12J\n" +
 	"\x13complete_since_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x11completeSinceTime\x12\x12\n" +
-	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xf8\x03\n" +
-	"\x13SearchEventsRequest\x12*\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1c\n" +
-	"\x06source\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\x06source\x12%\n" +
-	"\vdetail_type\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"detailType\x124\n" +
-	"\boutcomes\x18\x04 \x03(\x0e2\x18.bascule.v1.EventOutcomeR\boutcomes\x129\n" +
+	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xac\x04\n" +
+	"\x13SearchEventsRequest\x12.\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12 \n" +
+	"\x06source\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\x06source\x12)\n" +
+	"\vdetail_type\x18\x03 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\n" +
+	"detailType\x12:\n" +
+	"\boutcomes\x18\x04 \x03(\x0e2\x18.bascule.v1.EventOutcomeB\x04\xf8\xc1\x18\x01R\boutcomes\x12?\n" +
 	"\n" +
-	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12!\n" +
-	"\finvalid_only\x18\a \x01(\bR\vinvalidOnly\x12)\n" +
-	"\revent_pattern\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x12 \n" +
-	"\bschedule\x18\t \x01(\tB\x04\xf0\xc1\x18\x01R\bschedule\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartTime\x12;\n" +
+	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12'\n" +
+	"\finvalid_only\x18\a \x01(\bB\x04\xf8\xc1\x18\x01R\vinvalidOnly\x12-\n" +
+	"\revent_pattern\x18\b \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\feventPattern\x12$\n" +
+	"\bschedule\x18\t \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bschedule\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\xe0\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xe0\x01\n" +
 	"\x14SearchEventsResponse\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.bascule.v1.RecentEventR\x06events\x127\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x1b.bascule.v1.HistoryCoverageR\bcoverage\x12'\n" +
@@ -1976,6 +1976,7 @@ func file_bascule_v1_history_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -742,58 +742,58 @@ var File_bascule_v1_key_aliases_proto protoreflect.FileDescriptor
 const file_bascule_v1_key_aliases_proto_rawDesc = "" +
 	"\n" +
 	"\x1cbascule/v1/key_aliases.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\x02\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x81\x02\n" +
 	"\bKeyAlias\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\"\n" +
 	"\rtarget_key_id\x18\x03 \x01(\tR\vtargetKeyId\x12 \n" +
 	"\vdescription\x18\x04 \x01(\tR\vdescription\x12?\n" +
 	"\rcreation_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
-	"\x12last_modified_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xcd\x01\n" +
-	"\x15CreateKeyAliasRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12(\n" +
-	"\rtarget_key_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vtargetKeyId\x12#\n" +
+	"\x12last_modified_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xe3\x01\n" +
+	"\x15CreateKeyAliasRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12,\n" +
+	"\rtarget_key_id\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vtargetKeyId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"v\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"v\n" +
 	"\x16CreateKeyAliasResponse\x127\n" +
 	"\tkey_alias\x18\x01 \x01(\v2\x14.bascule.v1.KeyAliasB\x04\xd0\xc1\x18\x01R\bkeyAlias\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"T\n" +
-	"\x17DescribeKeyAliasRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
+	"\x17DescribeKeyAliasRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"S\n" +
 	"\x18DescribeKeyAliasResponse\x127\n" +
-	"\tkey_alias\x18\x01 \x01(\v2\x14.bascule.v1.KeyAliasB\x04\xd0\xc1\x18\x01R\bkeyAlias\"\xf9\x01\n" +
-	"\x15UpdateKeyAliasRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12-\n" +
-	"\rtarget_key_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\vtargetKeyId\x88\x01\x01\x12#\n" +
+	"\tkey_alias\x18\x01 \x01(\v2\x14.bascule.v1.KeyAliasB\x04\xd0\xc1\x18\x01R\bkeyAlias\"\x8f\x02\n" +
+	"\x15UpdateKeyAliasRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x121\n" +
+	"\rtarget_key_id\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x01R\vtargetKeyId\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x10\n" +
 	"\x0e_target_key_id\"v\n" +
 	"\x16UpdateKeyAliasResponse\x127\n" +
 	"\tkey_alias\x18\x01 \x01(\v2\x14.bascule.v1.KeyAliasB\x04\xd0\xc1\x18\x01R\bkeyAlias\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"{\n" +
-	"\x15DeleteKeyAliasRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
+	"\x15DeleteKeyAliasRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"=\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"=\n" +
 	"\x16DeleteKeyAliasResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe3\x01\n" +
-	"\x15ListKeyAliasesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12(\n" +
-	"\rtarget_key_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vtargetKeyId\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf9\x01\n" +
+	"\x15ListKeyAliasesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12,\n" +
+	"\rtarget_key_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vtargetKeyId\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x86\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x86\x01\n" +
 	"\x16ListKeyAliasesResponse\x125\n" +
 	"\vkey_aliases\x18\x01 \x03(\v2\x14.bascule.v1.KeyAliasR\n" +
 	"keyAliases\x125\n" +
@@ -863,6 +863,7 @@ func file_bascule_v1_key_aliases_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_key_aliases_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}

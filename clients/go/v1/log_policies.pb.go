@@ -769,7 +769,7 @@ var File_bascule_v1_log_policies_proto protoreflect.FileDescriptor
 const file_bascule_v1_log_policies_proto_rawDesc = "" +
 	"\n" +
 	"\x1dbascule/v1/log_policies.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x02\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xab\x02\n" +
 	"\tLogPolicy\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\a \x01(\tR\x03arn\x12 \n" +
@@ -777,56 +777,56 @@ const file_bascule_v1_log_policies_proto_rawDesc = "" +
 	"\x0fpolicy_document\x18\x03 \x01(\tR\x0epolicyDocument\x12\"\n" +
 	"\rlog_group_arn\x18\x04 \x01(\tR\vlogGroupArn\x12?\n" +
 	"\rcreation_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
-	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\xfd\x01\n" +
-	"\x16CreateLogPolicyRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12-\n" +
-	"\x0fpolicy_document\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x0epolicyDocument\x12(\n" +
-	"\rlog_group_arn\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\vlogGroupArn\x12#\n" +
+	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\"\x97\x02\n" +
+	"\x16CreateLogPolicyRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x121\n" +
+	"\x0fpolicy_document\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0epolicyDocument\x12,\n" +
+	"\rlog_group_arn\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vlogGroupArn\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xab\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xab\x01\n" +
 	"\x17CreateLogPolicyResponse\x12:\n" +
 	"\n" +
 	"log_policy\x18\x01 \x01(\v2\x15.bascule.v1.LogPolicyB\x04\xd0\xc1\x18\x01R\tlogPolicy\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"U\n" +
-	"\x18DescribeLogPolicyRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"_\n" +
+	"\x18DescribeLogPolicyRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"W\n" +
 	"\x19DescribeLogPolicyResponse\x12:\n" +
 	"\n" +
-	"log_policy\x18\x01 \x01(\v2\x15.bascule.v1.LogPolicyB\x04\xd0\xc1\x18\x01R\tlogPolicy\"\x81\x02\n" +
-	"\x16UpdateLogPolicyRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x122\n" +
-	"\x0fpolicy_document\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\x0epolicyDocument\x88\x01\x01\x12#\n" +
+	"log_policy\x18\x01 \x01(\v2\x15.bascule.v1.LogPolicyB\x04\xd0\xc1\x18\x01R\tlogPolicy\"\x97\x02\n" +
+	"\x16UpdateLogPolicyRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x126\n" +
+	"\x0fpolicy_document\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x01R\x0epolicyDocument\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\x12\n" +
 	"\x10_policy_document\"\xab\x01\n" +
 	"\x17UpdateLogPolicyResponse\x12:\n" +
 	"\n" +
 	"log_policy\x18\x01 \x01(\v2\x15.bascule.v1.LogPolicyB\x04\xd0\xc1\x18\x01R\tlogPolicy\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"|\n" +
-	"\x16DeleteLogPolicyRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8a\x01\n" +
+	"\x16DeleteLogPolicyRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\">\n" +
 	"\x17DeleteLogPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xba\x01\n" +
-	"\x16ListLogPoliciesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xcc\x01\n" +
+	"\x16ListLogPoliciesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x8a\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x8a\x01\n" +
 	"\x17ListLogPoliciesResponse\x128\n" +
 	"\flog_policies\x18\x01 \x03(\v2\x15.bascule.v1.LogPolicyR\vlogPolicies\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken2\xdf\x03\n" +
@@ -897,6 +897,7 @@ func file_bascule_v1_log_policies_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_log_policies_proto_msgTypes[5].OneofWrappers = []any{}

@@ -608,13 +608,13 @@ var File_bascule_v1_metrics_proto protoreflect.FileDescriptor
 const file_bascule_v1_metrics_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/metrics.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"}\n" +
-	"\x12ListMetricsRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8b\x01\n" +
+	"\x12ListMetricsRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"v\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"v\n" +
 	"\x13ListMetricsResponse\x127\n" +
 	"\ametrics\x18\x01 \x03(\v2\x1d.bascule.v1.MetricDescriptionR\ametrics\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xb9\x01\n" +
@@ -626,18 +626,18 @@ const file_bascule_v1_metrics_proto_rawDesc = "" +
 	"\n" +
 	"statistics\x18\x04 \x03(\x0e2\x15.bascule.v1.StatisticR\n" +
 	"statistics\x12 \n" +
-	"\vdescription\x18\x05 \x01(\tR\vdescription\"\xf8\x02\n" +
-	"\x14GetMetricDataRequest\x12'\n" +
-	"\fmetric_names\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x01R\vmetricNames\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
-	"\x04rule\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x123\n" +
-	"\tstatistic\x18\x04 \x01(\x0e2\x15.bascule.v1.StatisticR\tstatistic\x12%\n" +
-	"\x0eperiod_seconds\x18\x05 \x01(\rR\rperiodSeconds\x129\n" +
+	"\vdescription\x18\x05 \x01(\tR\vdescription\"\xa0\x03\n" +
+	"\x14GetMetricDataRequest\x12+\n" +
+	"\fmetric_names\x18\x01 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vmetricNames\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x04rule\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x129\n" +
+	"\tstatistic\x18\x04 \x01(\x0e2\x15.bascule.v1.StatisticB\x04\xf8\xc1\x18\x01R\tstatistic\x12+\n" +
+	"\x0eperiod_seconds\x18\x05 \x01(\rB\x04\xf8\xc1\x18\x01R\rperiodSeconds\x12?\n" +
 	"\n" +
-	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12#\n" +
+	"start_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartTime\x12;\n" +
+	"\bend_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12'\n" +
 	"\n" +
-	"queue_name\x18\b \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\"\x8c\x01\n" +
+	"queue_name\x18\b \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\"\x8c\x01\n" +
 	"\x15GetMetricDataResponse\x126\n" +
 	"\aresults\x18\x01 \x03(\v2\x1c.bascule.v1.MetricDataResultR\aresults\x12%\n" +
 	"\x0eperiod_seconds\x18\x02 \x01(\rR\rperiodSeconds\x12\x14\n" +
@@ -718,6 +718,7 @@ func file_bascule_v1_metrics_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -863,7 +863,7 @@ var File_bascule_v1_partners_proto protoreflect.FileDescriptor
 const file_bascule_v1_partners_proto_rawDesc = "" +
 	"\n" +
 	"\x19bascule/v1/partners.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xdf\x03\n" +
 	"\aPartner\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x18\n" +
@@ -878,41 +878,41 @@ const file_bascule_v1_partners_proto_rawDesc = "" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x03\n" +
-	"\x14CreatePartnerRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1e\n" +
-	"\aaccount\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\aaccount\x12'\n" +
-	"\fsigning_keys\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x04R\vsigningKeys\x12\x1c\n" +
-	"\tsuspended\x18\x05 \x01(\bR\tsuspended\x124\n" +
-	"\x16offer_lifetime_seconds\x18\x06 \x01(\rR\x14offerLifetimeSeconds\x12H\n" +
-	"\x04tags\x18\a \x03(\v2*.bascule.v1.CreatePartnerRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xec\x03\n" +
+	"\x14CreatePartnerRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12\"\n" +
+	"\aaccount\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aaccount\x12+\n" +
+	"\fsigning_keys\x18\x04 \x03(\tB\b\xf0\xc1\x18\x04\xf8\xc1\x18\x01R\vsigningKeys\x12\"\n" +
+	"\tsuspended\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01R\tsuspended\x12:\n" +
+	"\x16offer_lifetime_seconds\x18\x06 \x01(\rB\x04\xf8\xc1\x18\x01R\x14offerLifetimeSeconds\x12L\n" +
+	"\x04tags\x18\a \x03(\v2*.bascule.v1.CreatePartnerRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x01\n" +
 	"\x15CreatePartnerResponse\x123\n" +
 	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"S\n" +
-	"\x16DescribePartnerRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"]\n" +
+	"\x16DescribePartnerRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"N\n" +
 	"\x17DescribePartnerResponse\x123\n" +
-	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\"\x98\x03\n" +
-	"\x14UpdatePartnerRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12#\n" +
-	"\aaccount\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\aaccount\x88\x01\x01\x12'\n" +
-	"\fsigning_keys\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x04R\vsigningKeys\x12!\n" +
-	"\tsuspended\x18\x05 \x01(\bH\x02R\tsuspended\x88\x01\x01\x129\n" +
-	"\x16offer_lifetime_seconds\x18\x06 \x01(\rH\x03R\x14offerLifetimeSeconds\x88\x01\x01\x12#\n" +
+	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\"\xbe\x03\n" +
+	"\x14UpdatePartnerRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12'\n" +
+	"\aaccount\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x01R\aaccount\x88\x01\x01\x12+\n" +
+	"\fsigning_keys\x18\x04 \x03(\tB\b\xf0\xc1\x18\x04\xf8\xc1\x18\x01R\vsigningKeys\x12'\n" +
+	"\tsuspended\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01H\x02R\tsuspended\x88\x01\x01\x12?\n" +
+	"\x16offer_lifetime_seconds\x18\x06 \x01(\rB\x04\xf8\xc1\x18\x01H\x03R\x14offerLifetimeSeconds\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_descriptionB\n" +
 	"\n" +
 	"\b_accountB\f\n" +
@@ -922,23 +922,23 @@ const file_bascule_v1_partners_proto_rawDesc = "" +
 	"\x15UpdatePartnerResponse\x123\n" +
 	"\apartner\x18\x01 \x01(\v2\x13.bascule.v1.PartnerB\x04\xd0\xc1\x18\x01R\apartner\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"z\n" +
-	"\x14DeletePartnerRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x88\x01\n" +
+	"\x14DeletePartnerRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"m\n" +
 	"\x15DeletePartnerResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb7\x01\n" +
-	"\x13ListPartnersRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc9\x01\n" +
+	"\x13ListPartnersRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"~\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"~\n" +
 	"\x14ListPartnersResponse\x12/\n" +
 	"\bpartners\x18\x01 \x03(\v2\x13.bascule.v1.PartnerR\bpartners\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken2\xbb\x03\n" +
@@ -1014,6 +1014,7 @@ func file_bascule_v1_partners_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_partners_proto_msgTypes[5].OneofWrappers = []any{}

@@ -451,18 +451,18 @@ var File_bascule_v1_pattern_trial_proto protoreflect.FileDescriptor
 const file_bascule_v1_pattern_trial_proto_rawDesc = "" +
 	"\n" +
 	"\x1ebascule/v1/pattern_trial.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe1\x02\n" +
-	"\x11TryPatternRequest\x12)\n" +
-	"\revent_pattern\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x05R\feventPattern\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12'\n" +
-	"\farchive_name\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\varchiveName\x12\x18\n" +
-	"\x04rule\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x129\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x87\x03\n" +
+	"\x11TryPatternRequest\x12-\n" +
+	"\revent_pattern\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\feventPattern\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12+\n" +
+	"\farchive_name\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\varchiveName\x12\x1c\n" +
+	"\x04rule\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12?\n" +
 	"\n" +
-	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartTime\x12;\n" +
+	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xcf\x02\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xcf\x02\n" +
 	"\x12TryPatternResponse\x12%\n" +
 	"\x0eexamined_count\x18\x01 \x01(\x04R\rexaminedCount\x12#\n" +
 	"\rmatched_count\x18\x02 \x01(\x04R\fmatchedCount\x125\n" +
@@ -541,6 +541,7 @@ func file_bascule_v1_pattern_trial_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -5125,7 +5125,7 @@ var File_bascule_v1_queues_proto protoreflect.FileDescriptor
 const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/queues.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\t\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x97\t\n" +
 	"\x05Queue\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12S\n" +
@@ -5149,34 +5149,35 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x1bcontent_based_deduplication\x18\x1f \x01(\bB\x04\xd8\xc1\x18\x01R\x19contentBasedDeduplication\x12/\n" +
 	"\x13deduplication_scope\x18  \x01(\tR\x12deduplicationScope\x122\n" +
 	"\x15fifo_throughput_limit\x18! \x01(\tR\x13fifoThroughputLimitB\x1a\n" +
-	"\x18_sqs_managed_sse_enabled\"\x7f\n" +
-	"\x12RedriveAllowPolicy\x123\n" +
-	"\x12redrive_permission\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x11redrivePermission\x124\n" +
-	"\x11source_queue_arns\x18\x02 \x03(\tB\b\xd8\xc1\x18\x01\xf0\xc1\x18\x01R\x0fsourceQueueArns\"v\n" +
-	"\rRedrivePolicy\x129\n" +
-	"\x16dead_letter_target_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x13deadLetterTargetArn\x12*\n" +
-	"\x11max_receive_count\x18\x02 \x01(\rR\x0fmaxReceiveCount\"\xd0\t\n" +
-	"\x12CreateQueueRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12X\n" +
-	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x15\xca\xc1\x18\x11VisibilityTimeoutH\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12[\n" +
-	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1a\xca\xc1\x18\x16MessageRetentionPeriodH\x01R\x17messageRetentionSeconds\x88\x01\x01\x122\n" +
-	"\x12kms_key_identifier\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10kmsKeyIdentifier\x12@\n" +
-	"\x0eredrive_policy\x18\x05 \x01(\v2\x19.bascule.v1.RedrivePolicyR\rredrivePolicy\x12!\n" +
-	"\fmax_messages\x18\x14 \x01(\x04R\vmaxMessages\x12\x1b\n" +
-	"\tmax_bytes\x18\x15 \x01(\x04R\bmaxBytes\x12#\n" +
+	"\x18_sqs_managed_sse_enabled\"\x87\x01\n" +
+	"\x12RedriveAllowPolicy\x127\n" +
+	"\x12redrive_permission\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x11redrivePermission\x128\n" +
+	"\x11source_queue_arns\x18\x02 \x03(\tB\f\xd8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0fsourceQueueArns\"\x80\x01\n" +
+	"\rRedrivePolicy\x12=\n" +
+	"\x16dead_letter_target_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x13deadLetterTargetArn\x120\n" +
+	"\x11max_receive_count\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x02R\x0fmaxReceiveCount\"\xb0\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12#\n" +
-	"\rdelay_seconds\x18\x16 \x01(\rR\fdelaySeconds\x120\n" +
-	"\x14receive_wait_seconds\x18\x17 \x01(\rR\x12receiveWaitSeconds\x12*\n" +
-	"\x11max_message_bytes\x18\x18 \x01(\rR\x0fmaxMessageBytes\x12F\n" +
-	"\x04tags\x18\x19 \x03(\v2(.bascule.v1.CreateQueueRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12P\n" +
-	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12G\n" +
-	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rR\x1ckmsDataKeyReusePeriodSeconds\x12:\n" +
-	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\x02R\x14sqsManagedSseEnabled\x88\x01\x01\x12D\n" +
-	"\x1bcontent_based_deduplication\x18\x1d \x01(\bB\x04\xd8\xc1\x18\x01R\x19contentBasedDeduplication\x125\n" +
-	"\x13deduplication_scope\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01R\x12deduplicationScope\x128\n" +
-	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01R\x13fifoThroughputLimit\x1a7\n" +
+	"\x12CreateQueueRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x04name\x12\\\n" +
+	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x19\xca\xc1\x18\x11VisibilityTimeout\xf8\xc1\x18\x01H\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12_\n" +
+	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1e\xca\xc1\x18\x16MessageRetentionPeriod\xf8\xc1\x18\x04H\x01R\x17messageRetentionSeconds\x88\x01\x01\x126\n" +
+	"\x12kms_key_identifier\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\x10kmsKeyIdentifier\x12F\n" +
+	"\x0eredrive_policy\x18\x05 \x01(\v2\x19.bascule.v1.RedrivePolicyB\x04\xf8\xc1\x18\x02R\rredrivePolicy\x12'\n" +
+	"\fmax_messages\x18\x14 \x01(\x04B\x04\xf8\xc1\x18\x01R\vmaxMessages\x12!\n" +
+	"\tmax_bytes\x18\x15 \x01(\x04B\x04\xf8\xc1\x18\x01R\bmaxBytes\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x12)\n" +
+	"\rdelay_seconds\x18\x16 \x01(\rB\x04\xf8\xc1\x18\x01R\fdelaySeconds\x126\n" +
+	"\x14receive_wait_seconds\x18\x17 \x01(\rB\x04\xf8\xc1\x18\x01R\x12receiveWaitSeconds\x120\n" +
+	"\x11max_message_bytes\x18\x18 \x01(\rB\x04\xf8\xc1\x18\x01R\x0fmaxMessageBytes\x12J\n" +
+	"\x04tags\x18\x19 \x03(\v2(.bascule.v1.CreateQueueRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12V\n" +
+	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyB\x04\xf8\xc1\x18\x01R\x12redriveAllowPolicy\x12M\n" +
+	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rB\x04\xf8\xc1\x18\x01R\x1ckmsDataKeyReusePeriodSeconds\x12@\n" +
+	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bB\x04\xf8\xc1\x18\x01H\x02R\x14sqsManagedSseEnabled\x88\x01\x01\x12H\n" +
+	"\x1bcontent_based_deduplication\x18\x1d \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x03R\x19contentBasedDeduplication\x129\n" +
+	"\x13deduplication_scope\x18\x1e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\x12deduplicationScope\x12<\n" +
+	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x13fifoThroughputLimit\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x1d\n" +
@@ -5185,30 +5186,29 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x18_sqs_managed_sse_enabled\"c\n" +
 	"\x13CreateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf5\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd3\v\n" +
+	"\x12UpdateQueueRequest\x12'\n" +
 	"\n" +
-	"\x12UpdateQueueRequest\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12\\\n" +
+	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x19\xca\xc1\x18\x11VisibilityTimeout\xf8\xc1\x18\x01H\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12_\n" +
+	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1e\xca\xc1\x18\x16MessageRetentionPeriod\xf8\xc1\x18\x04H\x01R\x17messageRetentionSeconds\x88\x01\x01\x12,\n" +
+	"\fmax_messages\x18\x04 \x01(\x04B\x04\xf8\xc1\x18\x01H\x02R\vmaxMessages\x88\x01\x01\x12&\n" +
+	"\tmax_bytes\x18\x05 \x01(\x04B\x04\xf8\xc1\x18\x01H\x03R\bmaxBytes\x88\x01\x01\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12X\n" +
-	"\x1avisibility_timeout_seconds\x18\x02 \x01(\rB\x15\xca\xc1\x18\x11VisibilityTimeoutH\x00R\x18visibilityTimeoutSeconds\x88\x01\x01\x12[\n" +
-	"\x19message_retention_seconds\x18\x03 \x01(\rB\x1a\xca\xc1\x18\x16MessageRetentionPeriodH\x01R\x17messageRetentionSeconds\x88\x01\x01\x12&\n" +
-	"\fmax_messages\x18\x04 \x01(\x04H\x02R\vmaxMessages\x88\x01\x01\x12 \n" +
-	"\tmax_bytes\x18\x05 \x01(\x04H\x03R\bmaxBytes\x88\x01\x01\x12#\n" +
-	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12(\n" +
-	"\rdelay_seconds\x18\x16 \x01(\rH\x04R\fdelaySeconds\x88\x01\x01\x125\n" +
-	"\x14receive_wait_seconds\x18\x17 \x01(\rH\x05R\x12receiveWaitSeconds\x88\x01\x01\x12/\n" +
-	"\x11max_message_bytes\x18\x18 \x01(\rH\x06R\x0fmaxMessageBytes\x88\x01\x01\x12@\n" +
-	"\x0eredrive_policy\x18\x06 \x01(\v2\x19.bascule.v1.RedrivePolicyR\rredrivePolicy\x127\n" +
-	"\x12kms_key_identifier\x18\a \x01(\tB\x04\xf0\xc1\x18\x01H\aR\x10kmsKeyIdentifier\x88\x01\x01\x12P\n" +
-	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyR\x12redriveAllowPolicy\x12L\n" +
-	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rH\bR\x1ckmsDataKeyReusePeriodSeconds\x88\x01\x01\x12:\n" +
-	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bH\tR\x14sqsManagedSseEnabled\x88\x01\x01\x12C\n" +
-	"\x1bcontent_based_deduplication\x18\x1d \x01(\bH\n" +
-	"R\x19contentBasedDeduplication\x88\x01\x01\x12:\n" +
-	"\x13deduplication_scope\x18\x1e \x01(\tB\x04\xf0\xc1\x18\x01H\vR\x12deduplicationScope\x88\x01\x01\x12=\n" +
-	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\x04\xf0\xc1\x18\x01H\fR\x13fifoThroughputLimit\x88\x01\x01B\x1d\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x12.\n" +
+	"\rdelay_seconds\x18\x16 \x01(\rB\x04\xf8\xc1\x18\x01H\x04R\fdelaySeconds\x88\x01\x01\x12;\n" +
+	"\x14receive_wait_seconds\x18\x17 \x01(\rB\x04\xf8\xc1\x18\x01H\x05R\x12receiveWaitSeconds\x88\x01\x01\x125\n" +
+	"\x11max_message_bytes\x18\x18 \x01(\rB\x04\xf8\xc1\x18\x01H\x06R\x0fmaxMessageBytes\x88\x01\x01\x12F\n" +
+	"\x0eredrive_policy\x18\x06 \x01(\v2\x19.bascule.v1.RedrivePolicyB\x04\xf8\xc1\x18\x02R\rredrivePolicy\x12;\n" +
+	"\x12kms_key_identifier\x18\a \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03H\aR\x10kmsKeyIdentifier\x88\x01\x01\x12V\n" +
+	"\x14redrive_allow_policy\x18\x1a \x01(\v2\x1e.bascule.v1.RedriveAllowPolicyB\x04\xf8\xc1\x18\x01R\x12redriveAllowPolicy\x12R\n" +
+	"!kms_data_key_reuse_period_seconds\x18\x1b \x01(\rB\x04\xf8\xc1\x18\x01H\bR\x1ckmsDataKeyReusePeriodSeconds\x88\x01\x01\x12@\n" +
+	"\x17sqs_managed_sse_enabled\x18\x1c \x01(\bB\x04\xf8\xc1\x18\x01H\tR\x14sqsManagedSseEnabled\x88\x01\x01\x12I\n" +
+	"\x1bcontent_based_deduplication\x18\x1d \x01(\bB\x04\xf8\xc1\x18\x03H\n" +
+	"R\x19contentBasedDeduplication\x88\x01\x01\x12>\n" +
+	"\x13deduplication_scope\x18\x1e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03H\vR\x12deduplicationScope\x88\x01\x01\x12A\n" +
+	"\x15fifo_throughput_limit\x18\x1f \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\fR\x13fifoThroughputLimit\x88\x01\x01B\x1d\n" +
 	"\x1b_visibility_timeout_secondsB\x1c\n" +
 	"\x1a_message_retention_secondsB\x0f\n" +
 	"\r_max_messagesB\f\n" +
@@ -5226,30 +5226,30 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x13UpdateQueueResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
-	"\x12DeleteQueueRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x91\x01\n" +
+	"\x12DeleteQueueRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"k\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"k\n" +
 	"\x13DeleteQueueResponse\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x82\x01\n" +
-	"\x11PurgeQueueRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x90\x01\n" +
+	"\x11PurgeQueueRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa4\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xa4\x01\n" +
 	"\x12PurgeQueueResponse\x122\n" +
 	"\x15deleted_message_count\x18\x01 \x01(\x04R\x13deletedMessageCount\x125\n" +
 	"\x14count_is_lower_bound\x18\x02 \x01(\bB\x04\xd8\xc1\x18\x01R\x11countIsLowerBound\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
-	"\x14DescribeQueueRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"f\n" +
+	"\x14DescribeQueueRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xf6\x03\n" +
 	"\x15DescribeQueueResponse\x12-\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueB\x04\xd0\xc1\x18\x01R\x05queue\x122\n" +
@@ -5261,36 +5261,36 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\rmessage_bytes\x18\x15 \x01(\x04H\x01R\fmessageBytes\x88\x01\x01\x128\n" +
 	"\x15delayed_message_count\x18\x16 \x01(\x04B\x04\xd8\xc1\x18\x01R\x13delayedMessageCountB\x10\n" +
 	"\x0e_message_countB\x10\n" +
-	"\x0e_message_bytes\"\xa4\x01\n" +
-	"\x15PutQueuePolicyRequest\x12#\n" +
+	"\x0e_message_bytes\"\xb6\x01\n" +
+	"\x15PutQueuePolicyRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1c\n" +
-	"\x06policy\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12 \n" +
+	"\x06policy\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x06policy\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9d\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x9d\x01\n" +
 	"\x16PutQueuePolicyResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x89\x01\n" +
-	"\x18DeleteQueuePolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x97\x01\n" +
+	"\x18DeleteQueuePolicyRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"i\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"i\n" +
 	"\x19DeleteQueuePolicyResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc4\x01\n" +
-	"\x11ListQueuesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12%\n" +
-	"\x0einclude_counts\x18\x02 \x01(\bR\rincludeCounts\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xde\x01\n" +
+	"\x11ListQueuesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12+\n" +
+	"\x0einclude_counts\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\rincludeCounts\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x98\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x98\x01\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.bascule.v1.QueueR\x06queues\x12/\n" +
 	"\x06counts\x18\x02 \x03(\v2\x17.bascule.v1.QueueCountsR\x06counts\x12&\n" +
@@ -5305,15 +5305,15 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x16_visible_message_countB\x1a\n" +
 	"\x18_in_flight_message_countB\x18\n" +
 	"\x16_delayed_message_countB\x1d\n" +
-	"\x1b_oldest_message_age_seconds\"\xb6\x02\n" +
-	"\x15ReceiveMessageRequest\x12#\n" +
+	"\x1b_oldest_message_age_seconds\"\xd6\x02\n" +
+	"\x15ReceiveMessageRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12!\n" +
-	"\fmax_messages\x18\x02 \x01(\rR\vmaxMessages\x122\n" +
-	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12!\n" +
-	"\fwait_seconds\x18\x04 \x01(\rR\vwaitSeconds\x12$\n" +
-	"\x0euse_queue_wait\x18\x05 \x01(\bR\fuseQueueWait\x12A\n" +
-	"\x1areceive_request_attempt_id\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\x17receiveRequestAttemptIdB\x15\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12'\n" +
+	"\fmax_messages\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\vmaxMessages\x128\n" +
+	"\x12visibility_timeout\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\x11visibilityTimeout\x88\x01\x01\x12'\n" +
+	"\fwait_seconds\x18\x04 \x01(\rB\x04\xf8\xc1\x18\x01R\vwaitSeconds\x12*\n" +
+	"\x0euse_queue_wait\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01R\fuseQueueWait\x12E\n" +
+	"\x1areceive_request_attempt_id\x18\x06 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x17receiveRequestAttemptIdB\x15\n" +
 	"\x13_visibility_timeout\"N\n" +
 	"\x16ReceiveMessageResponse\x124\n" +
 	"\bmessages\x18\x01 \x03(\v2\x18.bascule.v1.QueueMessageR\bmessages\"\x96\a\n" +
@@ -5344,14 +5344,14 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xb4\x01\n" +
-	"\x14DeleteMessageRequest\x12#\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xc6\x01\n" +
+	"\x14DeleteMessageRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12-\n" +
-	"\x0freceipt_handles\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x121\n" +
+	"\x0freceipt_handles\x18\x02 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x04R\x0ereceiptHandles\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa5\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xa5\x01\n" +
 	"\x15DeleteMessageResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x129\n" +
 	"\aresults\x18\x02 \x03(\v2\x1f.bascule.v1.DeleteMessageResultR\aresults\x12#\n" +
@@ -5360,44 +5360,44 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x0ereceipt_handle\x18\x01 \x01(\tR\rreceiptHandle\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
-	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"\xbb\x02\n" +
-	"\x1eChangeMessageVisibilityRequest\x12#\n" +
+	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\"\xdb\x02\n" +
+	"\x1eChangeMessageVisibilityRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12+\n" +
-	"\x0ereceipt_handle\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\rreceiptHandle\x12-\n" +
-	"\x12visibility_timeout\x18\x03 \x01(\rR\x11visibilityTimeout\x12\x1c\n" +
-	"\x06unread\x18\x04 \x01(\bB\x04\xd8\xc1\x18\x01R\x06unread\x120\n" +
-	"\x11fail_beyond_limit\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\x0ffailBeyondLimit\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12/\n" +
+	"\x0ereceipt_handle\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\rreceiptHandle\x123\n" +
+	"\x12visibility_timeout\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\x11visibilityTimeout\x12 \n" +
+	"\x06unread\x18\x04 \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\x06unread\x124\n" +
+	"\x11fail_beyond_limit\x18\x05 \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\x0ffailBeyondLimit\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"F\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"F\n" +
 	"\x1fChangeMessageVisibilityResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9d\x02\n" +
-	"\x10SubscribeRequest\x122\n" +
-	"\x05start\x18\x01 \x01(\v2\x1a.bascule.v1.SubscribeStartH\x00R\x05start\x125\n" +
-	"\x06credit\x18\x02 \x01(\v2\x1b.bascule.v1.SubscribeCreditH\x00R\x06credit\x12,\n" +
-	"\x03ack\x18\x03 \x01(\v2\x18.bascule.v1.SubscribeAckH\x00R\x03ack\x12/\n" +
-	"\x04nack\x18\x04 \x01(\v2\x19.bascule.v1.SubscribeNackH\x00R\x04nack\x125\n" +
-	"\x06extend\x18\x05 \x01(\v2\x1b.bascule.v1.SubscribeExtendH\x00R\x06extendB\b\n" +
-	"\x06action\"\xbf\x01\n" +
-	"\x0eSubscribeStart\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbb\x02\n" +
+	"\x10SubscribeRequest\x128\n" +
+	"\x05start\x18\x01 \x01(\v2\x1a.bascule.v1.SubscribeStartB\x04\xf8\xc1\x18\x01H\x00R\x05start\x12;\n" +
+	"\x06credit\x18\x02 \x01(\v2\x1b.bascule.v1.SubscribeCreditB\x04\xf8\xc1\x18\x01H\x00R\x06credit\x122\n" +
+	"\x03ack\x18\x03 \x01(\v2\x18.bascule.v1.SubscribeAckB\x04\xf8\xc1\x18\x04H\x00R\x03ack\x125\n" +
+	"\x04nack\x18\x04 \x01(\v2\x19.bascule.v1.SubscribeNackB\x04\xf8\xc1\x18\x01H\x00R\x04nack\x12;\n" +
+	"\x06extend\x18\x05 \x01(\v2\x1b.bascule.v1.SubscribeExtendB\x04\xf8\xc1\x18\x01H\x00R\x06extendB\b\n" +
+	"\x06action\"\xd3\x01\n" +
+	"\x0eSubscribeStart\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x18\n" +
-	"\acredits\x18\x02 \x01(\rR\acredits\x122\n" +
-	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12\x1e\n" +
+	"\acredits\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\acredits\x128\n" +
+	"\x12visibility_timeout\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\x11visibilityTimeout\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestIdB\x15\n" +
-	"\x13_visibility_timeout\"+\n" +
-	"\x0fSubscribeCredit\x12\x18\n" +
-	"\acredits\x18\x01 \x01(\rR\acredits\"=\n" +
-	"\fSubscribeAck\x12-\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\"c\n" +
-	"\rSubscribeNack\x12-\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12#\n" +
-	"\rdelay_seconds\x18\x02 \x01(\rR\fdelaySeconds\"o\n" +
-	"\x0fSubscribeExtend\x12-\n" +
-	"\x0freceipt_handles\x18\x01 \x03(\tB\x04\xf0\xc1\x18\x05R\x0ereceiptHandles\x12-\n" +
-	"\x12visibility_timeout\x18\x02 \x01(\rR\x11visibilityTimeout\"\xc7\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestIdB\x15\n" +
+	"\x13_visibility_timeout\"1\n" +
+	"\x0fSubscribeCredit\x12\x1e\n" +
+	"\acredits\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01R\acredits\"A\n" +
+	"\fSubscribeAck\x121\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x04R\x0ereceiptHandles\"m\n" +
+	"\rSubscribeNack\x121\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x0ereceiptHandles\x12)\n" +
+	"\rdelay_seconds\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\fdelaySeconds\"y\n" +
+	"\x0fSubscribeExtend\x121\n" +
+	"\x0freceipt_handles\x18\x01 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x0ereceiptHandles\x123\n" +
+	"\x12visibility_timeout\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\x11visibilityTimeout\"\xc7\x01\n" +
 	"\x11SubscribeResponse\x12;\n" +
 	"\bmessages\x18\x01 \x01(\v2\x1d.bascule.v1.SubscribeMessagesH\x00R\bmessages\x128\n" +
 	"\asettled\x18\x02 \x01(\v2\x1c.bascule.v1.SubscribeSettledH\x00R\asettled\x122\n" +
@@ -5416,29 +5416,29 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x05state\x18\x01 \x01(\x0e2\x1d.bascule.v1.SubscriptionStateR\x05state\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x122\n" +
 	"\x12visibility_timeout\x18\x03 \x01(\rH\x00R\x11visibilityTimeout\x88\x01\x01B\x15\n" +
-	"\x13_visibility_timeout\"\x7f\n" +
-	"\x10MessageAttribute\x12\x1b\n" +
-	"\tdata_type\x18\x01 \x01(\tR\bdataType\x12&\n" +
-	"\fstring_value\x18\x02 \x01(\tB\x03\x80\x01\x01R\vstringValue\x12&\n" +
-	"\fbinary_value\x18\x03 \x01(\fB\x03\x80\x01\x01R\vbinaryValue\"\xbb\x01\n" +
-	"\x12SendMessageRequest\x12#\n" +
+	"\x13_visibility_timeout\"\x8d\x01\n" +
+	"\x10MessageAttribute\x12!\n" +
+	"\tdata_type\x18\x01 \x01(\tB\x04\xf8\xc1\x18\x01R\bdataType\x12*\n" +
+	"\fstring_value\x18\x02 \x01(\tB\a\xf8\xc1\x18\x01\x80\x01\x01R\vstringValue\x12*\n" +
+	"\fbinary_value\x18\x03 \x01(\fB\a\xf8\xc1\x18\x01\x80\x01\x01R\vbinaryValue\"\xcf\x01\n" +
+	"\x12SendMessageRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x126\n" +
-	"\aentries\x18\x02 \x03(\v2\x1c.bascule.v1.SendMessageEntryR\aentries\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12<\n" +
+	"\aentries\x18\x02 \x03(\v2\x1c.bascule.v1.SendMessageEntryB\x04\xf8\xc1\x18\x01R\aentries\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa0\x04\n" +
-	"\x10SendMessageEntry\x12\x1b\n" +
-	"\x04body\x18\x01 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\x04body\x12(\n" +
-	"\rdelay_seconds\x18\x02 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12h\n" +
-	"\x12message_attributes\x18\x03 \x03(\v23.bascule.v1.SendMessageEntry.MessageAttributesEntryB\x04\xf0\xc1\x18\x05R\x11messageAttributes\x12'\n" +
-	"\ftrace_header\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceHeader\x12&\n" +
-	"\vtraceparent\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\vtraceparent\x12$\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xc2\x04\n" +
+	"\x10SendMessageEntry\x12\x1f\n" +
+	"\x04body\x18\x01 \x01(\tB\v\xf0\xc1\x18\x05\xf8\xc1\x18\x01\x80\x01\x01R\x04body\x12.\n" +
+	"\rdelay_seconds\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\fdelaySeconds\x88\x01\x01\x12l\n" +
+	"\x12message_attributes\x18\x03 \x03(\v23.bascule.v1.SendMessageEntry.MessageAttributesEntryB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x11messageAttributes\x12+\n" +
+	"\ftrace_header\x18\x04 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vtraceHeader\x12*\n" +
+	"\vtraceparent\x18\x05 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\vtraceparent\x12(\n" +
 	"\n" +
-	"tracestate\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"tracestate\x12.\n" +
-	"\x10message_group_id\x18\a \x01(\tB\x04\xf0\xc1\x18\x05R\x0emessageGroupId\x12>\n" +
-	"\x18message_deduplication_id\x18\b \x01(\tB\x04\xf0\xc1\x18\x05R\x16messageDeduplicationId\x1ab\n" +
+	"tracestate\x18\x06 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\n" +
+	"tracestate\x122\n" +
+	"\x10message_group_id\x18\a \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x0emessageGroupId\x12B\n" +
+	"\x18message_deduplication_id\x18\b \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x16messageDeduplicationId\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
 	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01B\x10\n" +
@@ -5454,75 +5454,75 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
 	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\x12-\n" +
 	"\x0fsequence_number\x18\x04 \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\x12(\n" +
-	"\fdeduplicated\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\fdeduplicated\"Z\n" +
-	"\x12GetQueueArnRequest\x12#\n" +
+	"\fdeduplicated\x18\x05 \x01(\bB\x04\xd8\xc1\x18\x01R\fdeduplicated\"d\n" +
+	"\x12GetQueueArnRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"'\n" +
 	"\x13GetQueueArnResponse\x12\x10\n" +
-	"\x03arn\x18\x01 \x01(\tR\x03arn\"\xfe\x01\n" +
-	"\x0fTagQueueRequest\x12#\n" +
+	"\x03arn\x18\x01 \x01(\tR\x03arn\"\x90\x02\n" +
+	"\x0fTagQueueRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12C\n" +
-	"\x04tags\x18\x02 \x03(\v2%.bascule.v1.TagQueueRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12G\n" +
+	"\x04tags\x18\x02 \x03(\v2%.bascule.v1.TagQueueRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"7\n" +
 	"\x10TagQueueResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa3\x01\n" +
-	"\x11UntagQueueRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb5\x01\n" +
+	"\x11UntagQueueRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12#\n" +
+	"\btag_keys\x18\x02 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\atagKeys\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"9\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"9\n" +
 	"\x12UntagQueueResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\\\n" +
-	"\x14ListQueueTagsRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"f\n" +
+	"\x14ListQueueTagsRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\x97\x01\n" +
 	"\x15ListQueueTagsResponse\x12E\n" +
 	"\x04tags\x18\x01 \x03(\v2+.bascule.v1.ListQueueTagsResponse.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xf6\x01\n" +
-	"\x19AddQueuePermissionRequest\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x02\n" +
+	"\x19AddQueuePermissionRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1a\n" +
-	"\x05label\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x05label\x12%\n" +
-	"\vaccount_ids\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"accountIds\x12'\n" +
-	"\faction_names\x18\x04 \x03(\tB\x04\xf0\xc1\x18\x01R\vactionNames\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12\x1e\n" +
+	"\x05label\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x05label\x12)\n" +
+	"\vaccount_ids\x18\x03 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\n" +
+	"accountIds\x12+\n" +
+	"\faction_names\x18\x04 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\vactionNames\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"x\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"x\n" +
 	"\x1aAddQueuePermissionResponse\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa9\x01\n" +
-	"\x1cRemoveQueuePermissionRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbb\x01\n" +
+	"\x1cRemoveQueuePermissionRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1a\n" +
-	"\x05label\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x05label\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12\x1e\n" +
+	"\x05label\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x05label\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"D\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"D\n" +
 	"\x1dRemoveQueuePermissionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
-	"!ListDeadLetterSourceQueuesRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbf\x01\n" +
+	"!ListDeadLetterSourceQueuesRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"k\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"k\n" +
 	"\"ListDeadLetterSourceQueuesResponse\x12\x1d\n" +
 	"\n" +
 	"queue_arns\x18\x01 \x03(\tR\tqueueArns\x12&\n" +
@@ -5540,36 +5540,36 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"totalCount\x12\x16\n" +
 	"\x06reason\x18\b \x01(\tR\x06reason\x129\n" +
 	"\n" +
-	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"\xff\x01\n" +
-	"\x1bStartMessageMoveTaskRequest\x12#\n" +
+	"start_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\"\x97\x02\n" +
+	"\x1bStartMessageMoveTaskRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12:\n" +
-	"\x16destination_queue_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x14destinationQueueName\x125\n" +
-	"\x17max_messages_per_second\x18\x03 \x01(\rR\x14maxMessagesPerSecond\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12>\n" +
+	"\x16destination_queue_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x14destinationQueueName\x12;\n" +
+	"\x17max_messages_per_second\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\x14maxMessagesPerSecond\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"t\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"t\n" +
 	"\x1cStartMessageMoveTaskResponse\x12/\n" +
 	"\x04task\x18\x01 \x01(\v2\x1b.bascule.v1.MessageMoveTaskR\x04task\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xac\x01\n" +
-	"\x1cCancelMessageMoveTaskRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbe\x01\n" +
+	"\x1cCancelMessageMoveTaskRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1d\n" +
-	"\atask_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06taskId\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12!\n" +
+	"\atask_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06taskId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"u\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"u\n" +
 	"\x1dCancelMessageMoveTaskResponse\x12/\n" +
 	"\x04task\x18\x01 \x01(\v2\x1b.bascule.v1.MessageMoveTaskR\x04task\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa5\x01\n" +
-	"\x1bListMessageMoveTasksRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb9\x01\n" +
+	"\x1bListMessageMoveTasksRequest\x12'\n" +
 	"\n" +
-	"queue_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tqueueName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"y\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"y\n" +
 	"\x1cListMessageMoveTasksResponse\x121\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x1b.bascule.v1.MessageMoveTaskR\x05tasks\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken*\xdf\x02\n" +
@@ -5819,6 +5819,7 @@ func file_bascule_v1_queues_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
 	file_bascule_v1_warning_proto_init()

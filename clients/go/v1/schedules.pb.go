@@ -2252,26 +2252,26 @@ var File_bascule_v1_schedules_proto protoreflect.FileDescriptor
 const file_bascule_v1_schedules_proto_rawDesc = "" +
 	"\n" +
 	"\x1abascule/v1/schedules.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xaa\x01\n" +
-	"\x12FlexibleTimeWindow\x126\n" +
-	"\x04mode\x18\x01 \x01(\x0e2\".bascule.v1.FlexibleTimeWindowModeR\x04mode\x12>\n" +
-	"\x19maximum_window_in_minutes\x18\x02 \x01(\rH\x00R\x16maximumWindowInMinutes\x88\x01\x01B\x1c\n" +
-	"\x1a_maximum_window_in_minutes\"^\n" +
-	"\x17ScheduleEventParameters\x12%\n" +
-	"\vdetail_type\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"detailType\x12\x1c\n" +
-	"\x06source\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06source\"F\n" +
-	"\x19ScheduleKinesisParameters\x12)\n" +
-	"\rpartition_key\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fpartitionKey\"\xe2\x03\n" +
-	"\x0eScheduleTarget\x12\x16\n" +
-	"\x03arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x03arn\x12\x1f\n" +
-	"\brole_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\aroleArn\x12\x1a\n" +
-	"\x05input\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x05R\x05input\x12:\n" +
-	"\fretry_policy\x18\x04 \x01(\v2\x17.bascule.v1.RetryPolicyR\vretryPolicy\x12J\n" +
-	"\x12dead_letter_config\x18\x05 \x01(\v2\x1c.bascule.v1.DeadLetterConfigR\x10deadLetterConfig\x12[\n" +
-	"\x17event_bridge_parameters\x18\x06 \x01(\v2#.bascule.v1.ScheduleEventParametersR\x15eventBridgeParameters\x12@\n" +
-	"\x0esqs_parameters\x18\a \x01(\v2\x19.bascule.v1.SqsParametersR\rsqsParameters\x12T\n" +
-	"\x12kinesis_parameters\x18\b \x01(\v2%.bascule.v1.ScheduleKinesisParametersR\x11kinesisParameters\"\xd8\x06\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb6\x01\n" +
+	"\x12FlexibleTimeWindow\x12<\n" +
+	"\x04mode\x18\x01 \x01(\x0e2\".bascule.v1.FlexibleTimeWindowModeB\x04\xf8\xc1\x18\x01R\x04mode\x12D\n" +
+	"\x19maximum_window_in_minutes\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\x16maximumWindowInMinutes\x88\x01\x01B\x1c\n" +
+	"\x1a_maximum_window_in_minutes\"f\n" +
+	"\x17ScheduleEventParameters\x12)\n" +
+	"\vdetail_type\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"detailType\x12 \n" +
+	"\x06source\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06source\"J\n" +
+	"\x19ScheduleKinesisParameters\x12-\n" +
+	"\rpartition_key\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\fpartitionKey\"\x8c\x04\n" +
+	"\x0eScheduleTarget\x12\x1a\n" +
+	"\x03arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x03arn\x12#\n" +
+	"\brole_arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\aroleArn\x12\x1e\n" +
+	"\x05input\x18\x03 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x05input\x12@\n" +
+	"\fretry_policy\x18\x04 \x01(\v2\x17.bascule.v1.RetryPolicyB\x04\xf8\xc1\x18\x04R\vretryPolicy\x12P\n" +
+	"\x12dead_letter_config\x18\x05 \x01(\v2\x1c.bascule.v1.DeadLetterConfigB\x04\xf8\xc1\x18\x02R\x10deadLetterConfig\x12a\n" +
+	"\x17event_bridge_parameters\x18\x06 \x01(\v2#.bascule.v1.ScheduleEventParametersB\x04\xf8\xc1\x18\x01R\x15eventBridgeParameters\x12F\n" +
+	"\x0esqs_parameters\x18\a \x01(\v2\x19.bascule.v1.SqsParametersB\x04\xf8\xc1\x18\x01R\rsqsParameters\x12Z\n" +
+	"\x12kinesis_parameters\x18\b \x01(\v2%.bascule.v1.ScheduleKinesisParametersB\x04\xf8\xc1\x18\x01R\x11kinesisParameters\"\xd8\x06\n" +
 	"\bSchedule\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\n" +
@@ -2290,81 +2290,81 @@ const file_bascule_v1_schedules_proto_rawDesc = "" +
 	"\x06target\x18\v \x01(\v2\x1a.bascule.v1.ScheduleTargetR\x06target\x12Q\n" +
 	"\rcreation_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampB\x10\xca\xc1\x18\fCreationDateR\fcreationTime\x12b\n" +
 	"\x12last_modified_time\x18\x0f \x01(\v2\x1a.google.protobuf.TimestampB\x18\xca\xc1\x18\x14LastModificationDateR\x10lastModifiedTime\x127\n" +
-	"\tnext_runs\x18\x10 \x03(\v2\x1a.google.protobuf.TimestampR\bnextRuns\"\xcb\x05\n" +
-	"\x15CreateScheduleRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\tnext_runs\x18\x10 \x03(\v2\x1a.google.protobuf.TimestampR\bnextRuns\"\x8d\x06\n" +
+	"\x15CreateScheduleRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"group_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tgroupName\x12&\n" +
-	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x125\n" +
-	"\x13schedule_expression\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x12scheduleExpression\x12F\n" +
-	"\x1cschedule_expression_timezone\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\x1ascheduleExpressionTimezone\x129\n" +
+	"group_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tgroupName\x12*\n" +
+	"\vdescription\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x129\n" +
+	"\x13schedule_expression\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x12scheduleExpression\x12J\n" +
+	"\x1cschedule_expression_timezone\x18\x05 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x1ascheduleExpressionTimezone\x12?\n" +
 	"\n" +
-	"start_date\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartDate\x125\n" +
-	"\bend_date\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\aendDate\x12P\n" +
-	"\x14flexible_time_window\x18\b \x01(\v2\x1e.bascule.v1.FlexibleTimeWindowR\x12flexibleTimeWindow\x12/\n" +
-	"\x05state\x18\t \x01(\x0e2\x19.bascule.v1.ScheduleStateR\x05state\x12Y\n" +
+	"start_date\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartDate\x12;\n" +
+	"\bend_date\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendDate\x12V\n" +
+	"\x14flexible_time_window\x18\b \x01(\v2\x1e.bascule.v1.FlexibleTimeWindowB\x04\xf8\xc1\x18\x01R\x12flexibleTimeWindow\x125\n" +
+	"\x05state\x18\t \x01(\x0e2\x19.bascule.v1.ScheduleStateB\x04\xf8\xc1\x18\x01R\x05state\x12_\n" +
 	"\x17action_after_completion\x18\n" +
-	" \x01(\x0e2!.bascule.v1.ActionAfterCompletionR\x15actionAfterCompletion\x122\n" +
-	"\x06target\x18\v \x01(\v2\x1a.bascule.v1.ScheduleTargetR\x06target\x12#\n" +
+	" \x01(\x0e2!.bascule.v1.ActionAfterCompletionB\x04\xf8\xc1\x18\x01R\x15actionAfterCompletion\x128\n" +
+	"\x06target\x18\v \x01(\v2\x1a.bascule.v1.ScheduleTargetB\x04\xf8\xc1\x18\x02R\x06target\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa6\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xa6\x01\n" +
 	"\x16CreateScheduleResponse\x126\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.bascule.v1.ScheduleB\x04\xd0\xc1\x18\x01R\bschedule\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"y\n" +
-	"\x17DescribeScheduleRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x87\x01\n" +
+	"\x17DescribeScheduleRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"group_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tgroupName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"group_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tgroupName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"R\n" +
 	"\x18DescribeScheduleResponse\x126\n" +
-	"\bschedule\x18\x01 \x01(\v2\x14.bascule.v1.ScheduleB\x04\xd0\xc1\x18\x01R\bschedule\"\xcb\x05\n" +
-	"\x15UpdateScheduleRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\bschedule\x18\x01 \x01(\v2\x14.bascule.v1.ScheduleB\x04\xd0\xc1\x18\x01R\bschedule\"\x8d\x06\n" +
+	"\x15UpdateScheduleRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"group_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tgroupName\x12&\n" +
-	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x125\n" +
-	"\x13schedule_expression\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x12scheduleExpression\x12F\n" +
-	"\x1cschedule_expression_timezone\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x01R\x1ascheduleExpressionTimezone\x129\n" +
+	"group_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tgroupName\x12*\n" +
+	"\vdescription\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x129\n" +
+	"\x13schedule_expression\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x12scheduleExpression\x12J\n" +
+	"\x1cschedule_expression_timezone\x18\x05 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x1ascheduleExpressionTimezone\x12?\n" +
 	"\n" +
-	"start_date\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tstartDate\x125\n" +
-	"\bend_date\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\aendDate\x12P\n" +
-	"\x14flexible_time_window\x18\b \x01(\v2\x1e.bascule.v1.FlexibleTimeWindowR\x12flexibleTimeWindow\x12/\n" +
-	"\x05state\x18\t \x01(\x0e2\x19.bascule.v1.ScheduleStateR\x05state\x12Y\n" +
+	"start_date\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartDate\x12;\n" +
+	"\bend_date\x18\a \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendDate\x12V\n" +
+	"\x14flexible_time_window\x18\b \x01(\v2\x1e.bascule.v1.FlexibleTimeWindowB\x04\xf8\xc1\x18\x01R\x12flexibleTimeWindow\x125\n" +
+	"\x05state\x18\t \x01(\x0e2\x19.bascule.v1.ScheduleStateB\x04\xf8\xc1\x18\x01R\x05state\x12_\n" +
 	"\x17action_after_completion\x18\n" +
-	" \x01(\x0e2!.bascule.v1.ActionAfterCompletionR\x15actionAfterCompletion\x122\n" +
-	"\x06target\x18\v \x01(\v2\x1a.bascule.v1.ScheduleTargetR\x06target\x12#\n" +
+	" \x01(\x0e2!.bascule.v1.ActionAfterCompletionB\x04\xf8\xc1\x18\x01R\x15actionAfterCompletion\x128\n" +
+	"\x06target\x18\v \x01(\v2\x1a.bascule.v1.ScheduleTargetB\x04\xf8\xc1\x18\x02R\x06target\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xa6\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xa6\x01\n" +
 	"\x16UpdateScheduleResponse\x126\n" +
 	"\bschedule\x18\x01 \x01(\v2\x14.bascule.v1.ScheduleB\x04\xd0\xc1\x18\x01R\bschedule\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa0\x01\n" +
-	"\x15DeleteScheduleRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb2\x01\n" +
+	"\x15DeleteScheduleRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"group_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tgroupName\x12#\n" +
+	"group_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tgroupName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"=\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"=\n" +
 	"\x16DeleteScheduleResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xba\x02\n" +
-	"\x14ListSchedulesRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xdc\x02\n" +
+	"\x14ListSchedulesRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12'\n" +
 	"\n" +
-	"group_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tgroupName\x12/\n" +
-	"\x05state\x18\x03 \x01(\x0e2\x19.bascule.v1.ScheduleStateR\x05state\x12%\n" +
-	"\x0erecurring_only\x18\x04 \x01(\bR\rrecurringOnly\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12+\n" +
-	"\tpage_size\x18\x0e \x01(\rB\x0e\xca\xc1\x18\n" +
-	"MaxResultsR\bpageSize\x120\n" +
+	"group_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tgroupName\x125\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x19.bascule.v1.ScheduleStateB\x04\xf8\xc1\x18\x01R\x05state\x12+\n" +
+	"\x0erecurring_only\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x01R\rrecurringOnly\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12/\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x12\xca\xc1\x18\n" +
+	"MaxResults\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x82\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x82\x01\n" +
 	"\x15ListSchedulesResponse\x122\n" +
 	"\tschedules\x18\x01 \x03(\v2\x14.bascule.v1.ScheduleR\tschedules\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xdd\x03\n" +
@@ -2379,52 +2379,52 @@ const file_bascule_v1_schedules_proto_rawDesc = "" +
 	"\x12last_modified_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampB\x18\xca\xc1\x18\x14LastModificationDateR\x10lastModifiedTime\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xad\x02\n" +
-	"\x1aCreateScheduleGroupRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12J\n" +
-	"\x04tags\x18\x03 \x03(\v20.bascule.v1.CreateScheduleGroupRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc3\x02\n" +
+	"\x1aCreateScheduleGroupRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12N\n" +
+	"\x04tags\x18\x03 \x03(\v20.bascule.v1.CreateScheduleGroupRequest.TagsEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8a\x01\n" +
 	"\x1bCreateScheduleGroupResponse\x12F\n" +
 	"\x0eschedule_group\x18\x01 \x01(\v2\x19.bascule.v1.ScheduleGroupB\x04\xd0\xc1\x18\x01R\rscheduleGroup\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"Y\n" +
-	"\x1cDescribeScheduleGroupRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"c\n" +
+	"\x1cDescribeScheduleGroupRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"g\n" +
 	"\x1dDescribeScheduleGroupResponse\x12F\n" +
-	"\x0eschedule_group\x18\x01 \x01(\v2\x19.bascule.v1.ScheduleGroupB\x04\xd0\xc1\x18\x01R\rscheduleGroup\"\xbd\x01\n" +
-	"\x1aUpdateScheduleGroupRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12+\n" +
-	"\vdescription\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12#\n" +
+	"\x0eschedule_group\x18\x01 \x01(\v2\x19.bascule.v1.ScheduleGroupB\x04\xd0\xc1\x18\x01R\rscheduleGroup\"\xcf\x01\n" +
+	"\x1aUpdateScheduleGroupRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
+	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0e\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
 	"\f_description\"\x8a\x01\n" +
 	"\x1bUpdateScheduleGroupResponse\x12F\n" +
 	"\x0eschedule_group\x18\x01 \x01(\v2\x19.bascule.v1.ScheduleGroupB\x04\xd0\xc1\x18\x01R\rscheduleGroup\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x80\x01\n" +
-	"\x1aDeleteScheduleGroupRequest\x12\x18\n" +
-	"\x04name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8e\x01\n" +
+	"\x1aDeleteScheduleGroupRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"B\n" +
 	"\x1bDeleteScheduleGroupResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc2\x01\n" +
-	"\x19ListScheduleGroupsRequest\x12%\n" +
-	"\vname_prefix\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"namePrefix\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12+\n" +
-	"\tpage_size\x18\x0e \x01(\rB\x0e\xca\xc1\x18\n" +
-	"MaxResultsR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd4\x01\n" +
+	"\x19ListScheduleGroupsRequest\x12)\n" +
+	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"namePrefix\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12/\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x12\xca\xc1\x18\n" +
+	"MaxResults\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x97\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x97\x01\n" +
 	"\x1aListScheduleGroupsResponse\x12B\n" +
 	"\x0fschedule_groups\x18\x01 \x03(\v2\x19.bascule.v1.ScheduleGroupR\x0escheduleGroups\x125\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken*h\n" +
@@ -2587,6 +2587,7 @@ func file_bascule_v1_schedules_proto_init() {
 	}
 	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_delivery_policy_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_targets_proto_init()
 	file_bascule_v1_warning_proto_init()

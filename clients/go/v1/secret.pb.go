@@ -91,9 +91,9 @@ var File_bascule_v1_secret_proto protoreflect.FileDescriptor
 const file_bascule_v1_secret_proto_rawDesc = "" +
 	"\n" +
 	"\x17bascule/v1/secret.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\"'\n" +
-	"\x06Secret\x12\x1d\n" +
-	"\x05value\x18\x01 \x01(\tB\a\xf0\xc1\x18\x05\x80\x01\x01R\x05valueb\x06proto3"
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\"+\n" +
+	"\x06Secret\x12!\n" +
+	"\x05value\x18\x01 \x01(\tB\v\xf0\xc1\x18\x05\xf8\xc1\x18\x01\x80\x01\x01R\x05valueb\x06proto3"
 
 var (
 	file_bascule_v1_secret_proto_rawDescOnce sync.Once
@@ -125,6 +125,7 @@ func file_bascule_v1_secret_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

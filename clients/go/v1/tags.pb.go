@@ -368,29 +368,29 @@ var File_bascule_v1_tags_proto protoreflect.FileDescriptor
 const file_bascule_v1_tags_proto_rawDesc = "" +
 	"\n" +
 	"\x15bascule/v1/tags.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\"\x97\x02\n" +
-	"\x12TagResourceRequest\x126\n" +
-	"\fresource_arn\x18\x01 \x01(\tB\x13\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01R\vresourceArn\x12F\n" +
-	"\x04tags\x18\x02 \x03(\v2(.bascule.v1.TagResourceRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\"\xa9\x02\n" +
+	"\x12TagResourceRequest\x12:\n" +
+	"\fresource_arn\x18\x01 \x01(\tB\x17\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vresourceArn\x12J\n" +
+	"\x04tags\x18\x02 \x03(\v2(.bascule.v1.TagResourceRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\":\n" +
 	"\x13TagResourceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb9\x01\n" +
-	"\x14UntagResourceRequest\x126\n" +
-	"\fresource_arn\x18\x01 \x01(\tB\x13\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01R\vresourceArn\x12\x1f\n" +
-	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xcb\x01\n" +
+	"\x14UntagResourceRequest\x12:\n" +
+	"\fresource_arn\x18\x01 \x01(\tB\x17\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vresourceArn\x12#\n" +
+	"\btag_keys\x18\x02 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\atagKeys\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"<\n" +
 	"\x15UntagResourceResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"u\n" +
-	"\x1aListTagsForResourceRequest\x126\n" +
-	"\fresource_arn\x18\x01 \x01(\tB\x13\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01R\vresourceArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x7f\n" +
+	"\x1aListTagsForResourceRequest\x12:\n" +
+	"\fresource_arn\x18\x01 \x01(\tB\x17\xca\xc1\x18\vResourceARN\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vresourceArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xa3\x01\n" +
 	"\x1bListTagsForResourceResponse\x12K\n" +
 	"\x04tags\x18\x01 \x03(\v21.bascule.v1.ListTagsForResourceResponse.TagsEntryB\x04\xe8\xc1\x18\x01R\x04tags\x1a7\n" +
@@ -447,6 +447,7 @@ func file_bascule_v1_tags_proto_init() {
 		return
 	}
 	file_bascule_v1_audit_view_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -1228,51 +1228,51 @@ var File_bascule_v1_targets_proto protoreflect.FileDescriptor
 const file_bascule_v1_targets_proto_rawDesc = "" +
 	"\n" +
 	"\x18bascule/v1/targets.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\"\x98\x06\n" +
-	"\x06Target\x12\x14\n" +
-	"\x02id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x02id\x12\x16\n" +
-	"\x03arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03arn\x12\x1f\n" +
-	"\brole_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\aroleArn\x12:\n" +
-	"\fretry_policy\x18\x04 \x01(\v2\x17.bascule.v1.RetryPolicyR\vretryPolicy\x12J\n" +
-	"\x12dead_letter_config\x18\x05 \x01(\v2\x1c.bascule.v1.DeadLetterConfigR\x10deadLetterConfig\x12C\n" +
-	"\x0fhttp_parameters\x18\x06 \x01(\v2\x1a.bascule.v1.HttpParametersR\x0ehttpParameters\x12\x1f\n" +
-	"\x05input\x18\a \x01(\tB\x04\xf0\xc1\x18\x05H\x00R\x05input\x88\x01\x01\x12(\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a bascule/v1/delivery_policy.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\"\xe4\x06\n" +
+	"\x06Target\x12\x18\n" +
+	"\x02id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x02id\x12\x1a\n" +
+	"\x03arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x03arn\x12#\n" +
+	"\brole_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\aroleArn\x12@\n" +
+	"\fretry_policy\x18\x04 \x01(\v2\x17.bascule.v1.RetryPolicyB\x04\xf8\xc1\x18\x04R\vretryPolicy\x12P\n" +
+	"\x12dead_letter_config\x18\x05 \x01(\v2\x1c.bascule.v1.DeadLetterConfigB\x04\xf8\xc1\x18\x02R\x10deadLetterConfig\x12I\n" +
+	"\x0fhttp_parameters\x18\x06 \x01(\v2\x1a.bascule.v1.HttpParametersB\x04\xf8\xc1\x18\x02R\x0ehttpParameters\x12#\n" +
+	"\x05input\x18\a \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03H\x00R\x05input\x88\x01\x01\x12,\n" +
 	"\n" +
-	"input_path\x18\b \x01(\tB\x04\xf0\xc1\x18\x01H\x01R\tinputPath\x88\x01\x01\x12I\n" +
-	"\x11input_transformer\x18\t \x01(\v2\x1c.bascule.v1.InputTransformerR\x10inputTransformer\x12@\n" +
+	"input_path\x18\b \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03H\x01R\tinputPath\x88\x01\x01\x12O\n" +
+	"\x11input_transformer\x18\t \x01(\v2\x1c.bascule.v1.InputTransformerB\x04\xf8\xc1\x18\x03R\x10inputTransformer\x12F\n" +
 	"\x0esqs_parameters\x18\n" +
-	" \x01(\v2\x19.bascule.v1.SqsParametersR\rsqsParameters\x12L\n" +
-	"\x12kinesis_parameters\x18\v \x01(\v2\x1d.bascule.v1.KinesisParametersR\x11kinesisParameters\x12=\n" +
-	"\rcall_settings\x18\f \x01(\v2\x18.bascule.v1.CallSettingsR\fcallSettings\x12+\n" +
-	"\x0econnection_arn\x18\r \x01(\tB\x04\xf0\xc1\x18\x01R\rconnectionArn\x12\x1c\n" +
-	"\x06paused\x18\x0e \x01(\bB\x04\xd8\xc1\x18\x01R\x06paused\x12\x1d\n" +
-	"\aordered\x18\x10 \x01(\bH\x02R\aordered\x88\x01\x01B\b\n" +
+	" \x01(\v2\x19.bascule.v1.SqsParametersB\x04\xf8\xc1\x18\x01R\rsqsParameters\x12R\n" +
+	"\x12kinesis_parameters\x18\v \x01(\v2\x1d.bascule.v1.KinesisParametersB\x04\xf8\xc1\x18\x03R\x11kinesisParameters\x12C\n" +
+	"\rcall_settings\x18\f \x01(\v2\x18.bascule.v1.CallSettingsB\x04\xf8\xc1\x18\x01R\fcallSettings\x12/\n" +
+	"\x0econnection_arn\x18\r \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\rconnectionArn\x12 \n" +
+	"\x06paused\x18\x0e \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\x06paused\x12#\n" +
+	"\aordered\x18\x10 \x01(\bB\x04\xf8\xc1\x18\x03H\x02R\aordered\x88\x01\x01B\b\n" +
 	"\x06_inputB\r\n" +
 	"\v_input_pathB\n" +
 	"\n" +
-	"\b_ordered\"?\n" +
-	"\rSqsParameters\x12.\n" +
-	"\x10message_group_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x0emessageGroupId\"G\n" +
-	"\x11KinesisParameters\x122\n" +
-	"\x12partition_key_path\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x10partitionKeyPath\"\xcf\x01\n" +
-	"\fCallSettings\x12\"\n" +
+	"\b_ordered\"C\n" +
+	"\rSqsParameters\x122\n" +
+	"\x10message_group_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0emessageGroupId\"K\n" +
+	"\x11KinesisParameters\x126\n" +
+	"\x12partition_key_path\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\x10partitionKeyPath\"\xe1\x01\n" +
+	"\fCallSettings\x12(\n" +
 	"\n" +
-	"timeout_ms\x18\x01 \x01(\rH\x00R\ttimeoutMs\x88\x01\x01\x125\n" +
-	"\x14max_concurrent_calls\x18\x02 \x01(\rH\x01R\x12maxConcurrentCalls\x88\x01\x01\x12)\n" +
-	"\x0emax_batch_size\x18\x03 \x01(\rH\x02R\fmaxBatchSize\x88\x01\x01B\r\n" +
+	"timeout_ms\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\ttimeoutMs\x88\x01\x01\x12;\n" +
+	"\x14max_concurrent_calls\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01H\x01R\x12maxConcurrentCalls\x88\x01\x01\x12/\n" +
+	"\x0emax_batch_size\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x02R\fmaxBatchSize\x88\x01\x01B\r\n" +
 	"\v_timeout_msB\x17\n" +
 	"\x15_max_concurrent_callsB\x11\n" +
-	"\x0f_max_batch_size\"\xe0\x01\n" +
-	"\x10InputTransformer\x12]\n" +
-	"\x0finput_paths_map\x18\x01 \x03(\v2/.bascule.v1.InputTransformer.InputPathsMapEntryB\x04\xf0\xc1\x18\x01R\rinputPathsMap\x12+\n" +
-	"\x0einput_template\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x05R\rinputTemplate\x1a@\n" +
+	"\x0f_max_batch_size\"\xe8\x01\n" +
+	"\x10InputTransformer\x12a\n" +
+	"\x0finput_paths_map\x18\x01 \x03(\v2/.bascule.v1.InputTransformer.InputPathsMapEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\rinputPathsMap\x12/\n" +
+	"\x0einput_template\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\rinputTemplate\x1a@\n" +
 	"\x12InputPathsMapEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb3\x03\n" +
-	"\x0eHttpParameters\x12c\n" +
-	"\x11header_parameters\x18\x01 \x03(\v20.bascule.v1.HttpParameters.HeaderParametersEntryB\x04\xf0\xc1\x18\x05R\x10headerParameters\x12s\n" +
-	"\x17query_string_parameters\x18\x02 \x03(\v25.bascule.v1.HttpParameters.QueryStringParametersEntryB\x04\xf0\xc1\x18\x05R\x15queryStringParameters\x128\n" +
-	"\x15path_parameter_values\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x05R\x13pathParameterValues\x1aC\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xbf\x03\n" +
+	"\x0eHttpParameters\x12g\n" +
+	"\x11header_parameters\x18\x01 \x03(\v20.bascule.v1.HttpParameters.HeaderParametersEntryB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\x10headerParameters\x12w\n" +
+	"\x17query_string_parameters\x18\x02 \x03(\v25.bascule.v1.HttpParameters.QueryStringParametersEntryB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\x15queryStringParameters\x12<\n" +
+	"\x15path_parameter_values\x18\x03 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x02R\x13pathParameterValues\x1aC\n" +
 	"\x15HeaderParametersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aH\n" +
@@ -1285,53 +1285,53 @@ const file_bascule_v1_targets_proto_rawDesc = "" +
 	"error_code\x18\x02 \x01(\tR\terrorCode\x12#\n" +
 	"\rerror_message\x18\x03 \x01(\tR\ferrorMessage\x12\x1f\n" +
 	"\verror_cause\x18\x04 \x01(\tR\n" +
-	"errorCause\"\xd1\x01\n" +
-	"\x11PutTargetsRequest\x12\x18\n" +
-	"\x04rule\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12,\n" +
-	"\atargets\x18\x03 \x03(\v2\x12.bascule.v1.TargetR\atargets\x12#\n" +
+	"errorCause\"\xe9\x01\n" +
+	"\x11PutTargetsRequest\x12\x1c\n" +
+	"\x04rule\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x122\n" +
+	"\atargets\x18\x03 \x03(\v2\x12.bascule.v1.TargetB\x04\xf8\xc1\x18\x02R\atargets\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xda\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xda\x01\n" +
 	"\x12PutTargetsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12@\n" +
 	"\x0efailed_entries\x18\x02 \x03(\v2\x19.bascule.v1.TargetFailureR\rfailedEntries\x12/\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd4\x01\n" +
-	"\x14RemoveTargetsRequest\x12\x18\n" +
-	"\x04rule\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x16\n" +
-	"\x03ids\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\x03ids\x12\x14\n" +
-	"\x05force\x18\x04 \x01(\bR\x05force\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf0\x01\n" +
+	"\x14RemoveTargetsRequest\x12\x1c\n" +
+	"\x04rule\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12\x1a\n" +
+	"\x03ids\x18\x03 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x04R\x03ids\x12\x1a\n" +
+	"\x05force\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x04R\x05force\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xe3\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xe3\x01\n" +
 	"\x15RemoveTargetsResponse\x12,\n" +
 	"\x12failed_entry_count\x18\x01 \x01(\rR\x10failedEntryCount\x12@\n" +
 	"\x0efailed_entries\x18\x02 \x03(\v2\x19.bascule.v1.TargetFailureR\rfailedEntries\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x02\n" +
-	"\x18ListTargetsByRuleRequest\x12\x18\n" +
-	"\x04rule\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12.\n" +
-	"\x13omit_retry_defaults\x18\x03 \x01(\bR\x11omitRetryDefaults\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x02\n" +
+	"\x18ListTargetsByRuleRequest\x12\x1c\n" +
+	"\x04rule\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x124\n" +
+	"\x13omit_retry_defaults\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x11omitRetryDefaults\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"\x80\x01\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x80\x01\n" +
 	"\x19ListTargetsByRuleResponse\x12,\n" +
 	"\atargets\x18\x01 \x03(\v2\x12.bascule.v1.TargetR\atargets\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xea\x01\n" +
-	"\x1cListRuleNamesByTargetRequest\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\x80\x02\n" +
+	"\x1cListRuleNamesByTargetRequest\x12'\n" +
 	"\n" +
-	"target_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\ttargetArn\x12*\n" +
-	"\x0eevent_bus_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12&\n" +
-	"\tpage_size\x18\x0e \x01(\rB\t\xca\xc1\x18\x05LimitR\bpageSize\x120\n" +
+	"target_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\ttargetArn\x12.\n" +
+	"\x0eevent_bus_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12*\n" +
+	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x11\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05R\tpageToken\"u\n" +
+	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"u\n" +
 	"\x1dListRuleNamesByTargetResponse\x12\x1d\n" +
 	"\n" +
 	"rule_names\x18\x01 \x03(\tR\truleNames\x125\n" +
@@ -1418,6 +1418,7 @@ func file_bascule_v1_targets_proto_init() {
 	}
 	file_bascule_v1_audit_view_proto_init()
 	file_bascule_v1_delivery_policy_proto_init()
+	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_warning_proto_init()
 	file_bascule_v1_targets_proto_msgTypes[0].OneofWrappers = []any{}

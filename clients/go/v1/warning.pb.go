@@ -30,8 +30,9 @@ type Warning struct {
 	// INVALID_STATE if it is inactive, RESOURCE_IN_USE if a deleted resource is still referenced, BUS_LOOP if a
 	// target leads back to its rule's bus, ROUTE_KEPT if a target does not use a connection that now claims its ARN,
 	// NO_SCHEMA_MATCHES if a rule's pattern matches no registered schema, DISCARDS_DATA if events or messages are lost,
-	// REGION_UNKNOWN if a region-only bus has a target or collector whose region cannot be checked, or NOT_ENCRYPTED if
-	// a delivery log holds the events of a bus that has a customer-managed key.
+	// REGION_UNKNOWN if a region-only bus has a target or collector whose region cannot be checked, NOT_ENCRYPTED if
+	// a delivery log holds the events of a bus that has a customer-managed key, or NOT_APPLIED if a control policy does
+	// not limit an account.
 	WarningCode string `protobuf:"bytes,1,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
 	// The affected target's id, or the name of the affected bus, queue, API destination or role.
 	Subject string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`

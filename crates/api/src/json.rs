@@ -14,7 +14,7 @@ mod visit;
 
 pub use decode::{Error, PlainTexts, ReadText, decode, decode_dynamic, decode_with};
 pub use encode::{Style, Times, encode, encode_dynamic};
-pub use names::{Member, audit_view, member_name, members_of, message as descriptor};
+pub use names::{Member, audit_view, effect, member_name, members_of, message as descriptor};
 pub use prost_reflect::{DynamicMessage, MessageDescriptor};
 pub(crate) use recorded::{lower_first, recorded};
 pub use value::{Float, Object, Value};

@@ -65,6 +65,9 @@ impl<'a> Record<'a> {
         if let Some(applied) = self.applied {
             numbers(out, [applied.group, applied.index]);
         }
+        if !self.further_checks.is_empty() {
+            texts(out, [self.further_checks]);
+        }
     }
 
     /// Reads the compact form.
@@ -141,6 +144,7 @@ impl<'a> Reader<'a> {
                 0 => None,
                 _ => Some(Applied { group: self.number()?, index: self.number()? }),
             },
+            further_checks: if self.0.is_empty() { "" } else { self.text()? },
         })
     }
 

@@ -53,6 +53,9 @@ impl Record<'_> {
         json.number("node", self.node);
         json.text("listener", self.listener);
         json.objects("decisions", &self.decisions, decision);
+        if !self.further_checks.is_empty() {
+            json.raw("furtherChecks", self.further_checks);
+        }
         if self.control_index > 0 {
             json.number("controlIndex", self.control_index);
         }

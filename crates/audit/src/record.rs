@@ -74,6 +74,8 @@ pub struct Record<'a> {
     pub error_message: &'a str,
     /// The permissions that were checked.
     pub decisions: Vec<Decision<'a>>,
+    /// The permissions that the call depended on without needing an `Allow`, as a JSON array on one line.
+    pub further_checks: &'a str,
     /// The control index of the state that authorized the call, or 0.
     pub control_index: u64,
     /// If not 0, the record is a summary of this many calls.

@@ -56,6 +56,7 @@ fn example(text: &str) -> Record<'_> {
         error_code: text,
         error_message: "why",
         decisions: vec![decision; 2],
+        further_checks: "",
         control_index: u64::MAX,
         count: 5,
         applied: Some(Applied { group: 0, index: 300 }),

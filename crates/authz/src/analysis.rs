@@ -19,10 +19,12 @@ use bascule_model::time::Millis;
 use bascule_policy::analysis::{self, Answer, Attachment, Budget, Code, DELIVERY_ACTIONS, Document, Finding, Space};
 use bascule_policy::request::ContextPair;
 use bascule_policy::{DocumentKind, Layers};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::level::resources::ResourceLevels;
 use bascule_view::View;
 
 use crate::cross_account::{self, SIMULATED_SESSION};
+use crate::payload_read;
 use crate::resolved_resource::ResolvedResource;
 use crate::{
     ASSUME_ROLE, AuthzRequest, Caller, CallerKind, EVENTS_SERVICE, Requirement, ResourceRef, audit_bus, key_use,
@@ -110,6 +112,9 @@ impl AccountAnalysis {
         let mut answers = vec![own];
         // Dead letters can be listed without their events.
         if action != "bascule:ListDeadLetters" {
+            if self.is_denied_origin(&caller, &request, budget) {
+                return None;
+            }
             answers.extend(key_use::keys_to_decrypt(&self.view, &request).into_iter().map(|key| {
                 key_use::ask(&self.view, &request, (key_use::DECRYPT, key), |it| self.find(&caller, it, budget))
             }));
@@ -133,10 +138,19 @@ impl AccountAnalysis {
     /// Whether the request writes under a key that a `Deny` keeps from the caller, whatever the circumstances.
     fn is_denied_encryption(&self, caller: &Caller, write: &AuthzRequest<'_>, budget: &mut Budget) -> bool {
         let Some(key) = key_use::key_to_encrypt(&self.view, caller, write) else { return false };
-        let answer = key_use::ask(&self.view, write, (key_use::ENCRYPT, key), |encrypt| {
-            self.with_space(caller, encrypt, |space, layers| {
-                entrances::with_only_denies(caller, layers, |layers| analysis::find_allowed(space, layers, budget))
-            })
+        key_use::ask(&self.view, write, (key_use::ENCRYPT, key), |it| self.is_always_denied(caller, it, budget))
+    }
+
+    /// Whether the request shows stored events whose origin a `Deny` keeps from the caller.
+    fn is_denied_origin(&self, caller: &Caller, read: &AuthzRequest<'_>, budget: &mut Budget) -> bool {
+        let origin = payload_read::origin_of(&self.view, read).filter(|_| self.view.has(Feature::DenyCoversCopies));
+        let is_denied = |it: &AuthzRequest<'_>| self.is_always_denied(caller, it, budget);
+        origin.and_then(|origin| payload_read::ask(&self.view, read, origin, is_denied)).unwrap_or(false)
+    }
+
+    fn is_always_denied(&self, caller: &Caller, request: &AuthzRequest<'_>, budget: &mut Budget) -> bool {
+        let answer = self.with_space(caller, request, |space, layers| {
+            entrances::with_only_denies(caller, layers, |layers| analysis::find_allowed(space, layers, budget))
         });
         matches!(answer, Answer::No)
     }

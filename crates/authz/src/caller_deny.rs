@@ -9,7 +9,7 @@ use bascule_policy::request::{Principal, PrincipalKind, Resource};
 use bascule_policy::{Decision, Layers, Request, decide};
 use bascule_view::View;
 
-use crate::{AuthzDenial, AuthzRequest, Caller, Observer, is_foreign, refused, with_request};
+use crate::{AuthzDenial, AuthzRequest, Caller, Observed, Observer, is_foreign, refused, with_request};
 
 pub(super) fn check(
     view: &View,
@@ -20,7 +20,7 @@ pub(super) fn check(
     let is_own = !is_foreign(caller, question);
     let refuse = |decision: &Decision<'_>, shows_reason: bool| match decision {
         Decision::Denied(denial) if is_explicit(decision) => {
-            observe(question, Some(decision));
+            observe(question, Observed::Decided(decision));
             Err(refused(denial, &Layers::default(), shows_reason))
         }
         _ => Ok(()),

@@ -26,7 +26,7 @@ use crate::analysis::subjects::resource_arn;
 use crate::permit::Permit;
 use crate::target_authz::{EventAttributes, PUT_EVENTS, SEND_MESSAGE, applies_to_all_events, of_event};
 use crate::{
-    AuthzDenial, AuthzRequest, Caller, CallerKind, EVENTS_SERVICE, Observer, Requirement, ResourceRef,
+    AuthzDenial, AuthzRequest, Caller, CallerKind, EVENTS_SERVICE, Observed, Observer, Requirement, ResourceRef,
     UnknownPrincipal, org_position, require, with_request,
 };
 
@@ -175,7 +175,7 @@ impl Sender {
         self.caller.arn()
     }
 
-    /// Decides on one event. Without an `event`, a bus must admit every event. `observe` gets only a denial.
+    /// Decides on one event. Without an `event`, a bus must admit every event. `observe` gets no grant.
     ///
     /// # Errors
     /// Fails if a policy denies it or cannot be evaluated, or if the destination's account is closed.
@@ -193,7 +193,7 @@ impl Sender {
         for action in self.actions(to) {
             self.ask(view, (action, to), of_event(event), now, |question| {
                 let decided = if view.iam.account(question.owner).is_some_and(|owner| owner.closed) {
-                    observe(question, None);
+                    observe(question, Observed::Refused);
                     let why = UnknownPrincipal::Closed(question.owner).to_string();
                     Err(AuthzDenial { public_reason: why.clone(), why })
                 } else {

@@ -4,6 +4,7 @@ use bascule_policy::request::{Value, Values};
 use bascule_statemachine::codec::control::keys::{self, KeyState};
 use bascule_view::{EncryptionKey, View};
 
+use crate::payload_read::omits_event;
 use crate::resolved_resource::ResolvedResource;
 use crate::{
     AuthzDenial, AuthzRequest, Caller, CallerKind, Observer, Requirement, ResourceRef, is_foreign, require, via_service,
@@ -101,7 +102,7 @@ pub(super) fn key_to_encrypt<'a>(
 pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) -> Vec<&'a EncryptionKey> {
     if view.keys.is_empty()
         || !READS.iter().any(|read| read.eq_ignore_ascii_case(request.action))
-        || request.keys.iter().any(|key| matches!(key, ("bascule:OmitEvent", Values::One(Value::Bool(true)))))
+        || omits_event(request)
     {
         return Vec::new();
     }

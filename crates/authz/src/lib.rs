@@ -16,6 +16,7 @@ pub mod entrance;
 mod key_use;
 mod limits;
 mod log_group_use;
+pub mod payload_read;
 pub mod permit;
 pub mod plain_text;
 pub mod regional;
@@ -131,8 +132,19 @@ pub fn authorize(view: &View, caller: &Caller, question: &AuthzRequest<'_>) -> R
     authorize_observed(view, caller, question, |_, _| {})
 }
 
-/// Receives each permission that is checked. The decision is `None` for a denial that no policy caused.
-pub type Observer = fn(&AuthzRequest<'_>, Option<&Decision<'_>>);
+/// Receives each permission that is checked.
+pub type Observer = fn(&AuthzRequest<'_>, Observed<'_>);
+
+/// How the check of a permission ended.
+#[derive(Debug, Clone, Copy)]
+pub enum Observed<'a> {
+    /// The policies granted or denied it.
+    Decided(&'a Decision<'a>),
+    /// It was denied, but not by a policy.
+    Refused,
+    /// It met this requirement, which asks for no `Allow`.
+    NotDenied(Requirement),
+}
 
 /// Like [`authorize`], and reports each decision for the audit log.
 ///
@@ -149,8 +161,6 @@ pub fn authorize_observed(
 
 /// Checks one permission, and those that come with it. Every decision goes through here.
 ///
-/// A permission that needs no `Allow` is reported to `observe` only if it is denied.
-///
 /// # Errors
 /// Fails with [`AuthzDenial`] if the policies do not meet the requirement.
 pub fn require(
@@ -164,30 +174,47 @@ pub fn require(
         return Ok(());
     }
     if requirement == Requirement::NoCallerDeny {
-        return caller_deny::check(view, caller, question, observe);
+        caller_deny::check(view, caller, question, observe)?;
+        observe(question, Observed::NotDenied(requirement));
+        return Ok(());
     }
+    decide_one(view, caller, question, requirement, observe)?;
+    if let Some(origin) = payload_read::origin_of(view, question) {
+        payload_read::check(view, caller, question, (origin, None), observe)?;
+    }
+    log_group_use::check(view, caller, question, observe)?;
+    audit_bus::check(view, caller, question, requirement.for_content(), observe)?;
+    key_use::check(view, caller, question, requirement.for_content(), observe)
+}
+
+/// Checks one permission without those that come with it.
+fn decide_one(
+    view: &View,
+    caller: &Caller,
+    question: &AuthzRequest<'_>,
+    requirement: Requirement,
+    observe: Observer,
+) -> Result<(), AuthzDenial> {
     let needs_allow = requirement.needs_allow(view);
     if needs_allow && view.iam.account(question.owner).is_some_and(|owner| owner.closed) {
-        observe(question, None);
+        observe(question, Observed::Refused);
         let why = UnknownPrincipal::Closed(question.owner).to_string();
         return Err(AuthzDenial { public_reason: NOT_ADMITTED.to_owned(), why });
     }
     with_request(view, caller, question, |request, layers| {
         let decision = decide(request, layers);
         if !needs_allow && matches!(decision, Decision::Allowed(_) | Decision::Denied(Denial::Implicit { .. })) {
+            observe(question, Observed::NotDenied(Requirement::NoDeny));
             return Ok(());
         }
-        observe(question, Some(&decision));
+        observe(question, Observed::Decided(&decision));
         match decision {
             Decision::Allowed(_) => Ok(()),
             Decision::Denied(denial) => {
                 Err(refused(&denial, layers, !is_foreign(caller, question) || admits(request, layers)))
             }
         }
-    })?;
-    log_group_use::check(view, caller, question, observe)?;
-    audit_bus::check(view, caller, question, requirement.for_content(), observe)?;
-    key_use::check(view, caller, question, requirement.for_content(), observe)
+    })
 }
 
 /// Whether the request would be allowed if its resource had this policy.

@@ -11,6 +11,7 @@ use bascule_statemachine::codec::control::log_sources::LogSource;
 use bascule_statemachine::control::log_group::KIND;
 use bascule_view::{EncryptionKey, View, log_groups};
 
+use crate::payload_read::{self, Origin};
 use crate::{AuthzDenial, AuthzRequest, Caller, Observer, Requirement, ResourceRef, key_use, require, via_service};
 
 pub(super) const CREATE: &str = "logs:CreateLogGroup";
@@ -96,6 +97,9 @@ impl Further<'_> {
             (Requirement::NoDeny, Requirement::NoDeny)
         };
         self.require(&read, on_source)?;
+        if let Some((_, group)) = source.arn.split_once(":schedule-group/").filter(|_| is_read) {
+            payload_read::check(self.view, self.caller, &read, (Origin::Group(group), None), self.observe)?;
+        }
         // That covers the key only while the bus exists.
         let key = self.view.keys.get(Uid(source.key)).filter(|key| !key.spec.state().is_final());
         key.map_or(Ok(()), |key| self.key(key_use::DECRYPT, (key, &source.arn), on_key))

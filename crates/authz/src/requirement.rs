@@ -15,6 +15,8 @@ use bascule_view::View;
 pub enum Requirement {
     /// No `Deny` is meant for the caller. For what a role or the service does for it: see `caller_deny`.
     NoCallerDeny,
+    /// No `Deny` applies, and the key of the resource's events needs no `Allow` either. For the checks since level 4.
+    OnlyNoDeny,
     /// No `Deny` applies. Another permission of the same call supplies the `Allow`.
     NoDeny,
     /// `Allow` if the cluster requires read access, and otherwise `NoDeny`.
@@ -27,12 +29,16 @@ pub enum Requirement {
 impl Requirement {
     /// Whether the permission is checked at all. Old and new nodes must decide alike during an upgrade.
     pub(super) fn applies(self, view: &View) -> bool {
-        self == Self::Allow || view.has(Feature::DenyEverywhere)
+        match self {
+            Self::Allow => true,
+            Self::OnlyNoDeny => view.has(Feature::DenyCoversCopies),
+            _ => view.has(Feature::DenyEverywhere),
+        }
     }
 
     pub(super) fn needs_allow(self, view: &View) -> bool {
         match self {
-            Self::NoCallerDeny | Self::NoDeny => false,
+            Self::NoCallerDeny | Self::OnlyNoDeny | Self::NoDeny => false,
             Self::AllowIfStrict => is_strict(view),
             Self::Allow => true,
         }
@@ -40,7 +46,7 @@ impl Requirement {
 
     /// The requirement on what protects the resource's events, such as its key. No other permission stands for that.
     pub(super) fn for_content(self) -> Self {
-        self.max(Self::AllowIfStrict)
+        if self == Self::OnlyNoDeny { self } else { self.max(Self::AllowIfStrict) }
     }
 }
 

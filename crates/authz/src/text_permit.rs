@@ -2,12 +2,13 @@
 
 use bascule_model::arn::Arn;
 use bascule_model::uid::Uid;
-use bascule_policy::request::{Value, Values};
+
 use bascule_statemachine::codec::control::schedules::GROUP_KIND;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::shard::stored::StoredMessage;
 use bascule_view::{Bus, View, schedule_bus_uid};
 
+use crate::payload_read::{self, Origin};
 use crate::resolved_resource::ResolvedResource;
 use crate::{AuthzRequest, Caller, authorize};
 
@@ -24,16 +25,16 @@ impl TextPermit {
     /// For a caller that is allowed `request`, if that reads the events of a bus or of a group of schedules.
     #[must_use]
     pub fn for_reader(view: &View, caller: &Caller, request: &AuthzRequest<'_>) -> Option<Self> {
-        let omits_event =
-            request.keys.iter().any(|key| matches!(key, ("bascule:OmitEvent", Values::One(Value::Bool(true)))));
-        if omits_event || !READS.contains(&request.action) {
+        if payload_read::omits_event(request) || !READS.contains(&request.action) {
             return None;
         }
         authorize(view, caller, request).ok()?;
         if let ResolvedResource::Bus(bus) = ResolvedResource::of(request, view) {
             return Some(Self { bus: bus.uid });
         }
-        Arn::parse("Arn", request.arn).ok()?.resource_of("scheduler", GROUP_KIND)?;
+        let arn = Arn::parse("Arn", request.arn).ok()?;
+        let group = Origin::Group(arn.resource_of("scheduler", GROUP_KIND)?);
+        payload_read::check(view, caller, request, (group, None), |_, _| {}).ok()?;
         Some(Self { bus: schedule_bus_uid(request.owner) })
     }
 

@@ -67,6 +67,15 @@ impl WebIdentity {
         decide(format!("arn:{partition}:iam::{}:oidc-provider/{provider}", role.account), observe)
     }
 
+    /// Whether the role's trust policy tests a claim of this provider that the identity lacks.
+    #[must_use]
+    pub fn lacks_claim_for(&self, role: &Role) -> bool {
+        let (document, prefix) =
+            (role.trust_document.replace("\\/", "/").to_lowercase(), self.provider.to_lowercase() + ":");
+        let mut tested = document.split(&prefix).skip(1).filter_map(|rest| rest.split(['"', '}', ',']).next());
+        tested.any(|claim| self.claims.iter().all(|(name, _)| name.to_lowercase() != claim))
+    }
+
     /// A provider with a name such as `aws` gets only `sub` and `aud`, or it could forge what control policies test.
     fn claim_keys(&self) -> Vec<(String, Vec<&str>)> {
         let prefix = self.provider.split(':').next().unwrap_or_default();

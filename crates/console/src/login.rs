@@ -12,6 +12,7 @@ use bascule_api::status::Refusal;
 use bascule_ingress::audit;
 use bascule_ingress::signed::Login;
 use bascule_model::connection::Secret;
+use bascule_model::name::AccountId;
 
 use crate::html::{layout, parts};
 use crate::responses::{self, Response};
@@ -82,10 +83,14 @@ impl Console {
     /// Finds the request's session. One that another node has started, or this one before a restart, is continued.
     pub(crate) async fn session(&self, request: &Parsed<'_>) -> Result<Found, Refusal> {
         let Some(cookie) = self.sessions.cookie(request.headers) else { return Ok(Found::Nothing) };
+        let id = session_id(cookie.token);
         if let Some(session) = self.sessions.find(cookie.token) {
+            if self.api.is_logged_out(session.account, &id) {
+                self.logouts.end(&id, &self.sessions);
+                return Ok(Found::Nothing);
+            }
             return Ok(if session.path.is(request.session_path) { Found::Session(session) } else { Found::OtherPath });
         }
-        let id = session_id(cookie.token);
         if cookie.ticket.is_empty() || self.logouts.has_ended(&id) {
             return Ok(Found::Nothing);
         }
@@ -98,7 +103,8 @@ impl Console {
             ticket.certificate.iter().try_for_each(|it| self.tickets.check(it, self.clock.wall()))?;
             // This comes first, so that only valid credentials, at their rate limit, cause a search of the audit logs.
             let caller = self.api.call_for_browser(request.browser, &ticket.login, GetCallerIdentityRequest {}).await?;
-            if caller.problem.is_empty() && self.logouts.search(&id, ticket.started()).await? {
+            let is_stored = AccountId::parse(&caller.account).is_ok_and(|account| self.api.is_logged_out(account, &id));
+            if caller.problem.is_empty() && (is_stored || self.logouts.search(&id, ticket.started()).await?) {
                 return Err(Refusal::new(Reason::Unauthenticated, "it was logged out"));
             }
             Ok(ticket.login.clone())
@@ -118,12 +124,14 @@ impl Console {
         Ok(Found::Session(session))
     }
 
-    /// Ends the session of the request's cookie here, and through the audit log on the other nodes.
+    /// Ends the session of the request's cookie on all nodes.
     async fn end_session(&self, request: &Parsed<'_>, identity: &GetCallerIdentityResponse) -> Result<(), Refusal> {
         let Some(cookie) = self.sessions.cookie(request.headers) else { return Ok(()) };
         let id = session_id(cookie.token);
         self.logouts.end(&id, &self.sessions);
-        self.logouts.record(request.browser, &id, identity).await
+        let recorded = self.logouts.record(request.browser, &id, identity).await;
+        let Ok(account) = AccountId::parse(&identity.account) else { return recorded };
+        Box::pin(self.api.store_logout(account, &id)).await.and(recorded)
     }
 
     /// `why` is set if the login's credentials are no longer valid.

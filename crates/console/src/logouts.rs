@@ -1,7 +1,6 @@
-//! Makes a logout hold on all nodes. It is a record in the audit log, which every node follows and can search.
+//! Records a logout in the audit log, which every node follows and can search.
 //!
-//! Logins and logouts are not replicated state, so they cost no Raft entry. The price is that a logout can be missed
-//! while the node that recorded it is down.
+//! That covers the logouts that the control state lacks: those without a majority, or below feature level 4.
 
 use std::collections::BTreeSet;
 use std::mem;

@@ -184,10 +184,11 @@ impl OidcClient {
         if !is_ours || claim(&identity.claims, "nonce") != Some(&derive("nonce", seed)) {
             return Err(refused("The identity provider returned a token that is not for this login."));
         }
-        // Some providers leave the claims of further scopes out of the token. A `Deny` may depend on them, so the login
+        // Some providers leave the claims of scopes out of the token. A `Deny` may depend on them, so the login
         // fails if they cannot be read.
-        let is_missing = |scope: &str| scope != "email" && identity.claims.iter().all(|(name, _)| name != scope);
-        if self.scopes(&configuration).into_iter().any(is_missing) {
+        let is_missing = |scope: &str| identity.claims.iter().all(|(name, _)| name != scope);
+        let is_tested = api.view()?.iam.role_of(&role.to_string()).is_some_and(|role| identity.lacks_claim_for(role));
+        if is_tested || self.scopes(&configuration).into_iter().any(is_missing) {
             user_info::add_claims(&self.http, &configuration, &access_token, &mut identity)
                 .await
                 .map_err(provider_error)?;

@@ -42,6 +42,7 @@ use crate::backlog_order::BacklogOrder;
 use crate::context::DeliveryContext;
 use crate::dead_letter::build_dead_letter;
 use crate::delivery_state::{AttemptStart, DeadDelivery, GroupDeliveryState};
+use crate::foreign_letters;
 use crate::leadership::{ApplySignal, GroupLeadership};
 use crate::limits::{
     BUSY_PAUSE_MS, CHECKPOINT_INTERVAL_MS, GROUP_TIME_TOLERANCE_MS, IDLE_LIMIT_MS, INLINE_LIMIT_BYTES,
@@ -313,7 +314,8 @@ impl Dispatcher {
             self.context.meters.unrecorded(state.steps.take_dropped());
             if !commands.is_empty() {
                 let (context, group, term) = (Arc::clone(&self.context), self.group, self.term);
-                state.answer = Some(Box::pin(async move { context.propose.shard(group, Some(term), commands).await }));
+                state.answer =
+                    Some(Box::pin(async move { foreign_letters::propose(&context, (group, term), commands).await }));
             }
         }
         // Attempts that finished in this step may have made room for more events.
@@ -566,7 +568,7 @@ impl Dispatcher {
         if commands.is_empty() || state.answer.is_some() {
             return;
         }
-        let last = self.context.propose.shard(self.group, Some(self.term), commands);
+        let last = foreign_letters::propose(&self.context, (self.group, self.term), commands);
         if let Ok(Ok(replies)) = tokio::time::timeout(left().max(Duration::from_secs(1)), last).await {
             state.steps.answered(&state.lookup.0, &replies);
         } else {

@@ -24,6 +24,7 @@ mod dead_letter;
 pub mod delivery_state;
 mod dispatcher;
 mod first_due;
+mod foreign_letters;
 mod last_attempts;
 pub mod leader_queries;
 pub mod leadership;

@@ -1,7 +1,7 @@
 //! Opens connections: resolves the host once, checks every address, and dials only those, directly or through a proxy.
 
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{future, io};
 
@@ -24,7 +24,7 @@ use crate::kept_connections::KeptConnections;
 use crate::limits::{CONNECT_LIMIT_MS, HTTP_KEPT_LIMIT_CONNECTIONS, PROXY_LIMIT_ADDRESSES};
 use crate::proxy::{self, Proxy};
 use crate::resolver::{Resolve, SystemResolver};
-use crate::rules::Egress;
+use crate::rules::{Dialer, Egress};
 use crate::stream::{Stream, Transport};
 
 const CONNECT_LIMIT: Duration = Duration::from_millis(CONNECT_LIMIT_MS);
@@ -38,6 +38,9 @@ pub enum Security {
     Tls(Tls),
 }
 
+/// Tells whether an account gets only the ranges that name it.
+pub type IsIsolated = Box<dyn Fn(AccountId) -> bool + Send + Sync>;
+
 /// Opens connections to the addresses that its rules allow.
 #[derive(Clone)]
 pub struct Outbound {
@@ -48,6 +51,8 @@ pub struct Outbound {
     proxy: Option<Arc<Proxy>>,
     /// The account that the connections are for.
     pub(crate) account: Option<AccountId>,
+    /// Shared by all copies, and set once the node has a view.
+    is_isolated: Arc<OnceLock<IsIsolated>>,
     resolver: Arc<dyn Resolve>,
     pub(crate) clock: Arc<dyn Clock>,
     spawn: Arc<dyn Spawn>,
@@ -61,7 +66,18 @@ impl Outbound {
         let resolver = Arc::new(SystemResolver::new(Arc::clone(&spawn)));
         let kept = KeptConnections::new(HTTP_KEPT_LIMIT_CONNECTIONS);
         let (rules, http_rules) = (Arc::new(rules), Arc::default());
-        Self { roots, rules, http_rules, proxy: None, account: None, resolver, clock, spawn, kept }
+        Self {
+            roots,
+            rules,
+            http_rules,
+            proxy: None,
+            account: None,
+            is_isolated: Arc::default(),
+            resolver,
+            clock,
+            spawn,
+            kept,
+        }
     }
 
     /// Replaces the limit on the HTTP connections that stay open between calls.
@@ -97,7 +113,17 @@ impl Outbound {
     /// Sets the rules of [`Self::plain_http`]. Without any, it reaches nothing.
     #[must_use]
     pub fn with_http_rules(self, rules: Egress) -> Self {
-        Self { http_rules: Arc::new(rules), ..self }
+        Self { http_rules: Arc::new(rules.within(&self.rules)), ..self }
+    }
+
+    /// Lets the cluster's settings decide which accounts are isolated, in this instance and all its copies.
+    pub fn connect_settings(&self, is_isolated: IsIsolated) {
+        self.is_isolated.get_or_init(|| is_isolated);
+    }
+
+    fn dialer(&self) -> Dialer {
+        let is_isolated = self.account.zip(self.is_isolated.get()).is_some_and(|(account, is)| is(account));
+        Dialer { account: self.account, is_isolated }
     }
 
     /// The rules of [`Self::plain_http`].
@@ -182,7 +208,7 @@ impl Outbound {
 
     async fn plaintext_addresses(&self, to: &Address) -> Result<Vec<SocketAddr>, Failure> {
         let addresses = self.checked_addresses(to).await?;
-        let are_allowed = addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.account));
+        let are_allowed = addresses.iter().all(|address| self.rules.allows_plaintext(*address, self.dialer()));
         if are_allowed { Ok(addresses) } else { Err(Failure::PlaintextForbidden) }
     }
 
@@ -219,7 +245,7 @@ impl Outbound {
         if to.port == 0 {
             return Err(Failure::because("0 is not a valid port"));
         }
-        let check = |address| self.rules.check(SocketAddr::new(address, to.port), self.account);
+        let check = |address| self.rules.check(SocketAddr::new(address, to.port), self.dialer());
         if let Ok(literal) = to.host.parse::<IpAddr>() {
             check(literal).map_err(|_| Failure::PrivateAddress(literal))?;
             return Ok(vec![SocketAddr::new(literal, to.port)]);

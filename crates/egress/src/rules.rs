@@ -9,6 +9,7 @@ use bascule_model::name::AccountId;
 
 use crate::address::Address;
 use crate::allowed_range::AllowedRange;
+pub use crate::allowed_range::Dialer;
 
 /// A malformed address range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -23,7 +24,9 @@ pub enum Error {
 
 /// An address that targets may not use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("address `{0}` is not public; to allow it, add its range to `delivery.allow_private`")]
+#[error(
+    "address `{0}` is not public; to allow it, add its range to `delivery.allow_private`, with `account=ID` for a member account"
+)]
 pub struct ForbiddenAddress(pub IpAddr);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +42,8 @@ pub struct Egress {
     allowed: Vec<AllowedRange>,
     /// Exceptions from `allowed`.
     denied: Vec<CidrRange>,
+    /// The ranges of other rules. What those keep for certain accounts stays closed to the rest.
+    outer: Vec<AllowedRange>,
     is_unrestricted: bool,
 }
 
@@ -113,40 +118,51 @@ impl Egress {
     #[must_use]
     pub fn for_links() -> Self {
         let allowed = LINK_RANGES.into_iter().flat_map(AllowedRange::parse).collect();
-        Self { allowed, denied: METADATA_RANGES.into_iter().filter_map(range).collect(), is_unrestricted: false }
+        Self { allowed, denied: METADATA_RANGES.into_iter().filter_map(range).collect(), ..Self::default() }
     }
 
     /// Whether some range is meant for this account, and not for all.
     pub(crate) fn names(&self, account: AccountId) -> bool {
-        self.allowed.iter().any(|range| range.accounts.contains(&account))
+        self.allowed.iter().chain(&self.outer).any(|range| range.accounts.contains(&account))
+    }
+
+    /// Keeps these rules from opening what `outer` keeps for other accounts.
+    pub(crate) fn within(self, outer: &Self) -> Self {
+        Self { outer: outer.allowed.clone(), ..self }
+    }
+
+    fn is_allowed(&self, to: SocketAddr, who: Dialer) -> bool {
+        let is_kept_for_others =
+            self.outer.iter().any(|it| it.reserves(to)) && !self.outer.iter().any(|it| it.allows(to, who));
+        self.allowed.iter().any(|range| range.allows(to, who) && (!is_kept_for_others || range.names(who)))
     }
 
     /// Whether a connection may be made to this address.
     ///
     /// # Errors
     /// Fails if the address is neither public nor in an allowed range.
-    pub fn check(&self, to: SocketAddr, account: Option<AccountId>) -> Result<(), ForbiddenAddress> {
+    pub fn check(&self, to: SocketAddr, who: impl Into<Dialer>) -> Result<(), ForbiddenAddress> {
         // An IPv4-mapped address connects to the IPv4 address, so check that.
         let real = to.ip().to_canonical();
-        let allowed = self.is_unrestricted || self.allowed.iter().any(|range| range.allows(to, account));
+        let allowed = self.is_unrestricted || self.is_allowed(to, who.into());
         let denied = self.denied.iter().any(|range| range.has(real));
         if !denied && (allowed || is_public(real)) { Ok(()) } else { Err(ForbiddenAddress(to.ip())) }
     }
 
     /// Whether plain text may be allowed to a host. The addresses of a name are known only when it is called.
     #[must_use]
-    pub fn may_allow_plaintext(&self, to: &Address, account: AccountId) -> bool {
+    pub fn may_allow_plaintext(&self, to: &Address, who: Dialer) -> bool {
         match to.host.parse() {
-            Ok(literal) => self.allows_plaintext(SocketAddr::new(literal, to.port), Some(account)),
-            Err(_) => self.allowed.iter().any(|range| range.is_for(to.port, Some(account))),
+            Ok(literal) => self.allows_plaintext(SocketAddr::new(literal, to.port), who),
+            Err(_) => self.allowed.iter().any(|range| range.is_for(to.port, who)),
         }
     }
 
     /// Whether a connection without TLS may be made to this address. A range such as `0.0.0.0/0` does not allow that for
     /// public addresses.
     #[must_use]
-    pub fn allows_plaintext(&self, to: SocketAddr, account: Option<AccountId>) -> bool {
-        self.is_unrestricted || (self.check(to, account).is_ok() && !is_public(to.ip().to_canonical()))
+    pub fn allows_plaintext(&self, to: SocketAddr, who: impl Into<Dialer>) -> bool {
+        self.is_unrestricted || (self.check(to, who).is_ok() && !is_public(to.ip().to_canonical()))
     }
 }
 
@@ -277,6 +293,26 @@ mod tests {
                 expected,
                 "{address} with {range}"
             );
+        }
+    }
+
+    #[test]
+    fn a_range_opens_neither_what_is_kept_for_others_nor_anything_for_an_isolated_account() {
+        let rules = |ranges: &str| Egress::new(ranges.split_terminator(',').map(str::to_owned).collect()).unwrap();
+        let (own, other) = ("10.0.0.0/8 account=000000000001", "10.0.0.0/8 account=000000000002");
+        for (outer, inner, is_isolated, expected) in [
+            ("", "10.0.0.0/8", false, true),
+            ("", "10.0.0.0/8", true, false),
+            ("", "10.0.0.0/8 account=*", true, true),
+            ("", own, true, true),
+            (own, "10.0.0.0/8", false, true),
+            (other, "10.0.0.0/8", false, false),
+            (other, "10.0.0.0/8 account=*", false, false),
+            (other, own, false, true),
+        ] {
+            let who = Dialer { account: AccountId::from_number(1), is_isolated };
+            let found = rules(inner).within(&rules(outer)).check("10.0.0.1:80".parse().unwrap(), who);
+            assert_eq!(found.is_ok(), expected, "{outer} | {inner} | {is_isolated}");
         }
     }
 }

@@ -186,6 +186,8 @@ pub const LOGINS_LIMIT_COUNT: usize = 4_096;
 pub const ORIGIN_LOGINS_LIMIT_COUNT: usize = 16;
 /// How long a session of the console lasts.
 pub const CONSOLE_SESSION_LIMIT_SECONDS: u32 = 8 * 3_600;
+/// Logouts from the console that are stored for one account. Each is kept for at least 16 hours.
+pub const ACCOUNT_LOGOUTS_LIMIT_COUNT: u32 = 10_000;
 
 /// Connections of one listener that are beyond their account's share, and stay open until they have been told so.
 pub(crate) const REFUSED_LIMIT_CONNECTIONS: usize = 16;

@@ -17,6 +17,7 @@ use bascule_model::uid::ControlIndex;
 use bascule_ports::cluster::Cluster as Nodes;
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_routing::put::EventPublisher;
+use bascule_statemachine::codec::control::schedules::SCHEDULE_KIND;
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::{CommandSuccess, Outcome};
 use bascule_statemachine::control::topology::Cluster;
@@ -178,6 +179,7 @@ impl Services {
         kind: Kind,
     ) -> Result<ChangeResult, Refusal> {
         let content = if content == [0; 16] { bytes::Bytes::new() } else { bytes::Bytes::copy_from_slice(&content) };
+        self.check_quota(permit.account(), &kind, write_options.validate_only)?;
         let mut command = Command {
             account: permit.account().number(),
             request_id: write_options.request_id,
@@ -223,6 +225,23 @@ impl Services {
         // reads.
         let view = self.view_store.reached(reply.index).await.unwrap_or_else(|| self.view_store.current());
         Ok(ChangeResult { done, index: reply.index, warnings, view })
+    }
+
+    /// Refuses a schedule or a version of a schema that would grow an account at its quota.
+    fn check_quota(&self, account: AccountId, kind: &Kind, validate_only: bool) -> Result<(), Refusal> {
+        let (Kind::PutResource(put), view) = (kind, self.view_store.current()) else { return Ok(()) };
+        let bytes = match put.kind.as_str() {
+            SCHEDULE_KIND => {
+                let old = view.schedule(account, &put.name).map_or(0, |old| old.size_bytes());
+                ((put.name.len() + put.spec.len()) as u64).saturating_sub(old)
+            }
+            _ => put.version.len() as u64,
+        };
+        if bytes == 0 || !view.has(Feature::ReceiversOwnDeliveries) {
+            return Ok(());
+        }
+        let stored = self.put.quotas().store_definition(&view, account, if validate_only { 0 } else { bytes });
+        stored.map_err(|exceeded| errors::write_error(&exceeded.into()))
     }
 
     /// Prepares the analysis of the account that a call operates in.

@@ -6,6 +6,7 @@
 
 mod browser;
 mod for_rule;
+mod logouts;
 mod role_certificate;
 mod temporary;
 

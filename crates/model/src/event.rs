@@ -139,12 +139,30 @@ impl Entry {
     /// # Errors
     /// Fails if the source is reserved.
     pub fn check_from_outside(&self) -> Result<(), EntryRefusal> {
-        if self.source.starts_with("aws.") || self.source.starts_with("bascule.") {
+        if RESERVED_PREFIXES.iter().any(|prefix| self.source.starts_with(prefix)) {
             let message = "Not authorized for the source.".to_owned();
             return Err(EntryRefusal { code: EntryCode::NotAuthorizedForSource, message });
         }
         Ok(())
     }
+}
+
+/// How the sources start that only Bascule may use.
+const RESERVED_PREFIXES: [&str; 2] = ["aws.", "bascule."];
+
+/// Rejects a source that starts like a reserved one in another letter case.
+///
+/// # Errors
+/// Fails if it does.
+pub fn check_source_spelling(source: &str) -> Result<(), EntryRefusal> {
+    let folded = || source.chars().flat_map(char::to_uppercase).flat_map(char::to_lowercase);
+    let imitates = |prefix: &str| !source.starts_with(prefix) && folded().take(prefix.len()).eq(prefix.chars());
+    if RESERVED_PREFIXES.into_iter().any(imitates) {
+        let message =
+            "Not authorized for the source: `aws.` and `bascule.` are reserved in any letter case.".to_owned();
+        return Err(EntryRefusal { code: EntryCode::NotAuthorizedForSource, message });
+    }
+    Ok(())
 }
 
 /// Checks count and total size of one call's entries.
@@ -230,6 +248,19 @@ mod tests {
             (vec![big(PUT_EVENTS_LIMIT_BYTES - 6), entry()], false),
         ] {
             assert_eq!(check_call(&entries).is_ok(), good, "{} entries", entries.len());
+        }
+    }
+
+    #[test]
+    fn other_spellings_of_reserved_sources_are_refused() {
+        for (source, is_accepted) in [
+            ("AWS.iam", false),
+            ("Bascule.Security", false),
+            ("aw\u{17f}.iam", false),
+            ("awsx.iam", true),
+            ("AWS", true),
+        ] {
+            assert_eq!(check_source_spelling(source).is_ok(), is_accepted, "{source}");
         }
     }
 }

@@ -3,10 +3,12 @@
 //!
 //! In: any request, and a view.
 //! Out: permissions on the buses, queues and keys that the request affects without naming them.
-//! Never: depending on what a request declares. [`effects`] goes by the operation, and a test fails if an operation that
-//! changes state has neither an effect nor a reason for having none.
+//! Never: depending on what a feature declares. [`marks`] goes by the fields in `proto/`, and [`effects`] by the
+//! operation. A test fails if a field has no mark, or if an operation that changes state has neither an effect nor a
+//! reason for having none.
 
 mod grants;
+mod marks;
 mod receivers;
 mod references;
 mod schedule_inputs;
@@ -36,7 +38,8 @@ type Effect = fn(&Call<'_>) -> Option<Vec<Access>>;
 fn effects(operation: Operation) -> &'static [Effect] {
     use Operation as O;
     match operation {
-        O::PutTargets | O::EnableRule | O::ResumeTarget | O::UnblockKey => &[senders::bus_events],
+        O::PutTargets => &[senders::bus_events],
+        O::EnableRule | O::ResumeTarget | O::UnblockKey => &[senders::to_existing_targets],
         O::PutRule => &[senders::changed_rule],
         O::RedriveDeadLetters => &[senders::dead_letters],
         O::StartReplay | O::ResumeReplay => &[senders::replayed_dead_letters],
@@ -94,7 +97,8 @@ impl fmt::Debug for Flow {
 
 impl Flow {
     pub(super) fn of(operation: Operation, request: &dyn AnyMessage) -> Option<Box<Self>> {
-        (!effects(operation).is_empty()).then(|| Box::new(Self { operation, request: request.to_fields() }))
+        let has_effects = !effects(operation).is_empty() || !marks::derived(operation).is_empty();
+        has_effects.then(|| Box::new(Self { operation, request: request.to_fields() }))
     }
 
     /// Returns the permissions that the call on `on` needs in this view. `has` tells whether the caller has one, and
@@ -108,7 +112,12 @@ impl Flow {
         denied_names: &dyn Fn(&Access) -> Vec<String>,
     ) -> Vec<Access> {
         let call = Call { operation: self.operation, request: &self.request, on, view, scope, has, denied_names };
-        effects(self.operation).iter().filter_map(|effect| effect(&call)).flatten().collect()
+        effects(self.operation)
+            .iter()
+            .filter_map(|effect| effect(&call))
+            .flatten()
+            .chain(marks::accesses(&call))
+            .collect()
     }
 }
 
@@ -208,11 +217,6 @@ fn as_operator(bus: NamedResource, scope: &RequestScope) -> NamedResource {
 }
 
 impl Access {
-    /// The permission to receive a dead letter that came with this key.
-    pub fn to_receive_under(key: &EncryptionKey, queue: &NamedResource, view: &View, scope: &RequestScope) -> Self {
-        Self::to(DECRYPT, scope.encryption_key(key.account, &key.name)).requiring(Requirement::NoDeny).via(view, queue)
-    }
-
     /// The permissions to see an event that the audit log has recorded in full, which it never does under a key. If the
     /// record's `arn` is not that of a bus, it can be any bus of the account.
     pub fn to_read_recorded_event(account: AccountId, arn: &str, view: &View, scope: &RequestScope) -> Vec<Self> {

@@ -24,6 +24,12 @@ pub struct ServerStream;
 /// A stream of requests and a stream of responses.
 pub struct TwoWayStream;
 
+type RequestName = fn() -> String;
+
+fn name_of<M: ContractMessage>() -> String {
+    M::full_name()
+}
+
 macro_rules! form {
     (unary) => {
         Unary
@@ -50,6 +56,10 @@ macro_rules! requests {
         pub mod requests {
             $(pub type $name = $request;)+
         }
+
+        /// Every operation, with a function that returns the protobuf name of its request.
+        pub(crate) const REQUEST_NAMES: &[(Operation, RequestName)] =
+            &[$((Operation::$name, name_of::<$request>),)+];
 
         /// Every operation in `proto/`, with the full name of its service.
         pub const METHODS: &[(&str, Operation)] = &[$(($service, Operation::$name),)+];

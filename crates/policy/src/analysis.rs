@@ -26,6 +26,7 @@ mod space;
 mod statements;
 mod variable;
 
+pub(crate) use access::any_covers;
 pub use access::{adds_grant, find_allowed, granted_actions, mentions_action, sample_resources};
 pub use answer::{Answer, Budget, Undecided};
 pub use attachment::{Attachment, Document, applies_to};

@@ -228,6 +228,7 @@ pub const KEYS: &[&str] = &[
     "aws:SourceOrgPaths",
     "aws:ViaAWSService",
     "bascule:CertificateIdentity",
+    "bascule:ExistingTargetsOnly",
     "bascule:OmitEvent",
     "bascule:ReadFor",
     "events:TargetArn",

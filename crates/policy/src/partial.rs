@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use crate::analysis;
 use crate::arn::ArnPattern;
 use crate::condition::{Condition, Operands};
 use crate::decide::{ControlLevel, Layers, decide};
@@ -106,6 +107,8 @@ impl Assumption<'_, '_> {
 #[derive(Debug)]
 pub struct Difference {
     statements: Vec<Statement>,
+    /// The `Deny` statements that only the new policy has.
+    denies: Vec<Statement>,
     /// An unreadable policy denies everything.
     is_total: bool,
 }
@@ -120,7 +123,15 @@ impl Difference {
         let (before, after) = (old.map(unnamed).unwrap_or_default(), unnamed(new));
         let removed = before.iter().filter(|statement| !after.contains(statement));
         let added = after.iter().filter(|statement| !before.contains(statement));
-        Self { statements: removed.chain(added).cloned().collect(), is_total: old.is_some_and(|it| !it.is_readable()) }
+        let denies = added.clone().filter(|statement| statement.effect == Effect::Deny).cloned().collect();
+        let is_total = old.is_some_and(|it| !it.is_readable());
+        Self { statements: removed.chain(added).cloned().collect(), denies, is_total }
+    }
+
+    /// Whether the new policy has a new `Deny`, of this action if one is given.
+    #[must_use]
+    pub fn adds_deny(&self, action: Option<&str>) -> bool {
+        action.map_or(!self.denies.is_empty(), |action| analysis::any_covers(&self.denies, action))
     }
 
     /// If this is false, both policies decide the request alike, whatever the unknown keys are.

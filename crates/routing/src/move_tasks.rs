@@ -11,6 +11,7 @@ use bascule_model::uid::Uid;
 use bascule_statemachine::codec::control::move_tasks::{KIND, MoveTask, MoveTasks};
 use bascule_statemachine::codec::control::{Kind, PutResource, ResourceKey};
 use bascule_statemachine::codec::{self, CodecError};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::stored::{REDRIVE_SOURCE, StoredMessage};
 use bascule_view::{EncryptionKey, Queue, Resource, View};
 
@@ -86,9 +87,14 @@ pub fn sources<'a>(view: &'a View, dead_letters: &Queue) -> impl Iterator<Item =
     })
 }
 
-/// Returns the customer-managed key that a dead letter came with. The permission on its queue does not cover that key.
+/// Returns the customer-managed key that a message came with. The permission on its queue does not cover that key.
 #[must_use]
-pub fn dead_letter_key<'a>(view: &'a View, message: &StoredMessage) -> Option<&'a Arc<EncryptionKey>> {
-    message.attributes().find(|(name, _)| [REDRIVE_SOURCE, "ERROR_CODE"].contains(name))?;
+pub fn message_key<'a>(view: &'a View, message: &StoredMessage) -> Option<&'a Arc<EncryptionKey>> {
+    if view.keys.is_empty() {
+        return None;
+    }
+    if !view.has(Feature::DenyCoversCopies) {
+        message.attributes().find(|(name, _)| [REDRIVE_SOURCE, "ERROR_CODE"].contains(name))?;
+    }
     view.keys.wrapping_key(event_text::key_of(message.frame())?)
 }

@@ -63,6 +63,12 @@ impl FrameBinding {
         Self { bus, event, kind: RecordKind::Event, stamp_hash: stamp_hash(stamp) }
     }
 
+    /// Returns the binding for what a delivery of this event stores in a queue.
+    #[must_use]
+    pub const fn for_input(self) -> Self {
+        Self { kind: RecordKind::Input, ..self }
+    }
+
     /// Returns the binding of a message body, or `None` if the row is malformed or from a newer build.
     #[must_use]
     pub fn of_message(message: &StoredMessage) -> Option<Self> {

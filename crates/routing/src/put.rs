@@ -316,6 +316,7 @@ impl EventPublisher {
         mode: PutMode,
     ) -> Result<(EventId, Option<Admitted>, Option<Invalid>), EntryError> {
         entry.check()?;
+        view.check_source_spelling(&entry.source)?;
         // Tests stand in for the services of AWS.
         if !(view.is_emulator && entry.source.starts_with("aws.")) {
             entry.check_from_outside()?;

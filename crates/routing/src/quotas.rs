@@ -90,6 +90,12 @@ pub enum Store {
 pub struct AccountUsage {
     /// The bytes of its buses, queues, archives, log groups and tokens, in this order.
     pub bytes: [u64; 5],
+    /// The part of its buses' bytes that is kept only for other accounts.
+    pub for_others: u64,
+    /// The bytes that other accounts' buses keep for it.
+    pub elsewhere: u64,
+    /// The bytes of its schedules and schemas.
+    pub definitions: u64,
     /// What it may store while disk space is low.
     pub disk_share: Option<u64>,
     /// The events that it offered to all nodes in the last second.
@@ -99,10 +105,16 @@ pub struct AccountUsage {
 }
 
 impl AccountUsage {
-    /// All that it stores.
+    /// All events that it stores. They count against its share of the disk.
     #[must_use]
     pub fn stored_bytes(&self) -> u64 {
         self.bytes.iter().sum()
+    }
+
+    /// What counts against its quota.
+    #[must_use]
+    pub fn counted_bytes(&self) -> u64 {
+        self.stored_bytes().saturating_sub(self.for_others) + self.elsewhere + self.definitions
     }
 }
 
@@ -134,6 +146,15 @@ enum Owner {
     Archive(Uid),
 }
 
+/// What would add to an account's bytes.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Work {
+    Put,
+    Run,
+    FromOtherAccount,
+    Own,
+}
+
 #[derive(Default)]
 struct State {
     usage: Arc<Usage>,
@@ -153,12 +174,25 @@ impl State {
         self.added.get(&owner).into_iter().chain(self.added_earlier.get(&owner)).sum()
     }
 
-    /// Returns whether the account has a limit. It may store `factor` times as much.
-    fn check_account(&self, view: &View, account: AccountId, factor: u64) -> Result<bool, Exceeded> {
+    /// Returns whether the account has a limit.
+    fn check_account(&self, view: &View, account: AccountId, work: Work) -> Result<bool, Exceeded> {
+        let factor = if work == Work::Own { OWN_WORK_FACTOR } else { 1 };
         let (quota, usage) = (view.quotas_of(account).stored_bytes, self.usage.accounts.get(&account));
-        let stored = usage.map_or(0, AccountUsage::stored_bytes) + self.added(Owner::Account(account));
+        let added = self.added(Owner::Account(account));
+        let stored = usage.map_or(0, AccountUsage::stored_bytes) + added;
+        // Only deliveries reduce what waits elsewhere, so that amount must not stop them.
+        // Likewise, a schedule that deletes itself must run first.
+        let counted = added
+            + usage.map_or(0, |usage| {
+                usage.counted_bytes()
+                    - match work {
+                        Work::Put => 0,
+                        Work::Run => usage.definitions,
+                        Work::FromOtherAccount | Work::Own => usage.elsewhere + usage.definitions,
+                    }
+            });
         match usage.and_then(|usage| usage.disk_share) {
-            _ if quota > 0 && stored / factor >= quota => Err(Exceeded::StoredBytes(account, quota)),
+            _ if quota > 0 && counted / factor >= quota => Err(Exceeded::StoredBytes(account, quota)),
             Some(share) if stored / factor >= share => Err(Exceeded::DiskShare(account)),
             share => Ok(quota > 0 || share.is_some()),
         }
@@ -167,7 +201,7 @@ impl State {
     /// Only deliveries reduce what an account's buses hold, so that amount must not stop them. However full the account
     /// is, its queues may fill up to its limit, and its buses may grow by that much.
     fn check_own_delivery(&mut self, view: &View, account: AccountId, to: Store) -> Result<(), Exceeded> {
-        let Err(exceeded) = self.check_account(view, account, OWN_WORK_FACTOR) else {
+        let Err(exceeded) = self.check_account(view, account, Work::Own) else {
             self.least_bus_bytes.remove(&account);
             return Ok(());
         };
@@ -200,12 +234,13 @@ impl State {
     fn store(
         &mut self,
         view: &View,
+        work: Work,
         account: Option<(AccountId, u64)>,
         archives: Option<&ArchiveStamp>,
     ) -> Result<(), Exceeded> {
         let mut limited = Vec::new();
         if let Some((account, bytes)) = account {
-            limited.extend(self.check_account(view, account, 1)?.then_some((Owner::Account(account), bytes)));
+            limited.extend(self.check_account(view, account, work)?.then_some((Owner::Account(account), bytes)));
         }
         for (uid, bytes) in archives.iter().flat_map(|it| it.uids.iter().map(|uid| (Uid(*uid), it.bytes.into()))) {
             limited.extend(self.check_archive(view, uid)?.then_some((Owner::Archive(uid), bytes)));
@@ -253,7 +288,13 @@ impl QuotaGate {
         account: Option<(AccountId, u64)>,
         archives: Option<&ArchiveStamp>,
     ) -> Result<(), Exceeded> {
-        let stored = self.state.lock().store(view, account, archives);
+        let stored = self.state.lock().store(view, Work::Put, account, archives);
+        stored.map_err(|exceeded| self.counted(exceeded))
+    }
+
+    /// Like [`Self::store`], for the run of a schedule.
+    pub(crate) fn store_run(&self, view: &View, account: Option<(AccountId, u64)>) -> Result<(), Exceeded> {
+        let stored = self.state.lock().store(view, Work::Run, account, None);
         stored.map_err(|exceeded| self.counted(exceeded))
     }
 
@@ -262,7 +303,19 @@ impl QuotaGate {
     /// # Errors
     /// Fails with the limit that it has reached.
     pub fn check_own_work(&self, view: &View, account: AccountId) -> Result<(), Exceeded> {
-        self.state.lock().check_account(view, account, OWN_WORK_FACTOR).map(drop)
+        self.state.lock().check_account(view, account, Work::Own).map(drop)
+    }
+
+    /// Checks that an account has room for a schedule or a schema that takes `bytes` more, and counts them.
+    ///
+    /// # Errors
+    /// Fails if it has reached its quota. A low disk does not keep it from changing its settings.
+    pub fn store_definition(&self, view: &View, account: AccountId, bytes: u64) -> Result<(), Exceeded> {
+        let stored = self.state.lock().store(view, Work::Put, Some((account, bytes)), None);
+        match stored {
+            Err(exceeded @ Exceeded::StoredBytes(..)) => Err(self.counted(exceeded)),
+            _ => Ok(()),
+        }
     }
 
     /// Checks a delivery from a bus to a bus or queue of `account`.
@@ -275,7 +328,7 @@ impl QuotaGate {
         if is_own {
             state.check_own_delivery(view, account, to)
         } else {
-            state.check_account(view, account, 1).map(drop)
+            state.check_account(view, account, Work::FromOtherAccount).map(drop)
         }
     }
 

@@ -38,6 +38,8 @@ pub enum Feature {
     Base,
     /// The quotas of single accounts, size limits of archives, counts of stored bytes, and shares of the tokens.
     AccountQuotas,
+    /// The settings that keep accounts apart, and that reserve sources in any letter case.
+    AccountIsolation,
     /// Alarms on metrics.
     Alarms,
     /// Gaps in the pages of an archive. Older builds fail a read that meets one.
@@ -82,6 +84,8 @@ pub enum Feature {
     DeliveryDeduplication,
     /// The delivery log of a bus, log deliveries and log policies.
     DeliveryLog,
+    /// A `Deny` of reading covers the copies of events, and the fields of requests that could reveal or discard them.
+    DenyCoversCopies,
     /// The checks that release 0.3.0 did not make: of every entrance, of redirected events, and of whom a target acts for.
     DenyEverywhere,
     /// The ordered targets of a bus that have the same destination keep one order.
@@ -159,6 +163,8 @@ pub enum Feature {
     QueueSettings,
     /// The time of the receive in receipt handles.
     ReceiptTimes,
+    /// What waits for another account, or has reached it, has that account's key and counts against its quota.
+    ReceiversOwnDeliveries,
     /// Redelivery of dead letters.
     Redrive,
     /// Links between regions, forwarders, and buses whose events stay in the region.
@@ -207,6 +213,8 @@ pub enum Feature {
     ShortArns,
     /// The removal of one node of three.
     ShrinkBelowThree,
+    /// Logouts from the console are stored in the control state.
+    StoredLogouts,
     /// Tags on queues and policies.
     Tags,
     /// Apply leaves the check of an API destination's region to the proposer, because the emulator changes its own.
@@ -291,6 +299,7 @@ impl Feature {
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::RelayedCalls => 4,
+            Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use bascule_egress::rules::Dialer;
 use bascule_egress::{Address, Egress};
 use bascule_model::destination::PLAIN_HTTP;
 use bascule_model::fault::Fault;
@@ -16,16 +17,17 @@ impl PlainHttp {
     ///
     /// # Errors
     /// Fails if it is, and no call to it could be allowed.
-    pub fn check(&self, field: &str, url: &str, account: AccountId) -> Result<bool, Fault> {
+    pub fn check(&self, field: &str, url: &str, (account, is_isolated): (AccountId, bool)) -> Result<bool, Fault> {
+        let who = Dialer { account: Some(account), is_isolated };
         if !url.starts_with(PLAIN_HTTP) {
             return Ok(false);
         }
         let address = Address::of_url(url);
-        if address.as_ref().is_some_and(|address| self.0.may_allow_plaintext(address, account)) {
+        if address.as_ref().is_some_and(|address| self.0.may_allow_plaintext(address, who)) {
             return Ok(true);
         }
         let reason = "it must begin with `https://`, unless an operator lists its private address in \
-                      `delivery.allow_http` on every node";
+                      `delivery.allow_http` on every node, with `account=ID` for a member account";
         // The rest of a URL often holds a secret.
         Err(Fault::invalid(field, reason, &address.map(|it| format!("{PLAIN_HTTP}{it}")).unwrap_or_default()))
     }
@@ -49,7 +51,7 @@ mod tests {
             ("10.0.0.0/8 account=000000000002", "http://billing", None),
         ] {
             let rules = Egress::new(ranges.split_terminator(',').map(str::to_owned).collect()).unwrap();
-            let found = PlainHttp(Arc::new(rules)).check("Url", url, AccountId::default());
+            let found = PlainHttp(Arc::new(rules)).check("Url", url, (AccountId::default(), false));
             assert!(!format!("{found:?}").contains("secret"), "{found:?}");
             assert_eq!(found.ok(), expected, "{ranges} {url}");
         }

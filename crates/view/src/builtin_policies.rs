@@ -1,6 +1,6 @@
 //! The built-in managed policies, which are compiled into the program and change only with an upgrade.
 //!
-//! They cover publishers, rule managers, consumers, auditors and administrators.
+//! They cover publishers, rule managers, consumers, operators, auditors and administrators.
 //!
 //! They have no rows, so an upgrade rewrites none. Attachments are ARNs, which is safe because an attached policy
 //! cannot be deleted.
@@ -69,6 +69,18 @@ static ALL: &[BuiltinPolicy] = &[
             {"Sid":"AuditRecords","Effect":"Allow","Action":["cloudtrail:LookupEvents","bascule:ReadOrganizationAudit","bascule:GetAuditPublicKey","bascule:GetAuditManifest","bascule:ReadAuditLog"],"Resource":"*"},
             {"Sid":"Metrics","Effect":"Allow","Action":["bascule:ListMetrics","bascule:GetMetricData"],"Resource":"*"},
             {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}}]}"#,
+    },
+    BuiltinPolicy {
+        kind: PolicyKind::Identity,
+        name: "BasculeOperator",
+        description: "Watches, pauses, resumes, redrives and replays deliveries. Denies reading events, whatever other policies allow.",
+        document: r#"{"Version":"2012-10-17","Statement":[
+            {"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListDeadLetterSourceQueues","scheduler:List*","scheduler:GetScheduleGroup","bascule:Describe*","bascule:ListAlarms","bascule:ListMetrics","bascule:GetMetricData","bascule:ReadEventHistory","bascule:ListBlockedKeys","bascule:CheckTargetHealth"],"Resource":"*"},
+            {"Sid":"Operate","Effect":"Allow","Action":["events:EnableRule","events:DisableRule","events:StartReplay","events:CancelReplay","bascule:PauseReplay","bascule:ResumeReplay","bascule:PauseTarget","bascule:ResumeTarget","bascule:UnblockKey","bascule:RedriveDeadLetters"],"Resource":"*"},
+            {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}},
+            {"Sid":"ArchivesForReplays","Effect":"Allow","Action":"bascule:ReadArchive","Resource":"*","Condition":{"StringEquals":{"bascule:ReadFor":"replay"}}},
+            {"Sid":"NoEvents","Effect":"Deny","Action":["bascule:TailEvents","scheduler:GetSchedule"],"Resource":"*","Condition":{"Null":{"bascule:ExistingTargetsOnly":"true"},"StringNotEquals":{"bascule:ReadFor":"replay"}}},
+            {"Sid":"NoCopies","Effect":"Deny","Action":["sqs:ReceiveMessage","logs:GetLogEvents","logs:FilterLogEvents"],"Resource":"*"}]}"#,
     },
     BuiltinPolicy {
         kind: PolicyKind::Identity,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Arn;
+use bascule_model::event::{self, EntryRefusal};
 use bascule_model::name::{AccountId, BusName};
 use bascule_model::shares::Accounts;
 use bascule_model::uid::Uid;
@@ -24,6 +25,20 @@ struct Endpoint {
 }
 
 impl View {
+    /// Whether the account gets only those address ranges and certificate identities that name it.
+    #[must_use]
+    pub fn isolates(&self, account: AccountId) -> bool {
+        self.settings().isolate_accounts && account != self.sharing_accounts().management
+    }
+
+    /// Refuses another spelling of a reserved source, if the cluster's settings say so.
+    ///
+    /// # Errors
+    /// Fails for a source such as `AWS.iam`, which a pattern that ignores case takes for a reserved one.
+    pub fn check_source_spelling(&self, source: &str) -> Result<(), EntryRefusal> {
+        if self.settings().reserve_sources && !self.is_emulator { event::check_source_spelling(source) } else { Ok(()) }
+    }
+
     /// The accounts that share the cluster.
     #[must_use]
     pub fn sharing_accounts(&self) -> Accounts {
@@ -195,6 +210,23 @@ impl View {
     pub fn shared_key(&self, account: AccountId) -> Option<KeyId> {
         let of_bus = || self.bus(account, BusName::DEFAULT).map(|bus| bus.key);
         self.keys.cluster_key().or_else(of_bus).filter(|id| self.keys.wrapping_key(*id).is_none())
+    }
+
+    /// Whether what a bus sends to a queue must not stay under the data key `key`. Its account could then disable or
+    /// destroy messages of the queue's account.
+    #[must_use]
+    pub fn must_change_key(&self, (bus, key): (Uid, KeyId), queue: &Queue) -> bool {
+        self.keys.wrapping_key(key).is_some()
+            && self.has(Feature::ReceiversOwnDeliveries)
+            && self.bus_by_uid(bus).is_some_and(|bus| bus.account != queue.account)
+    }
+
+    /// The data key of a queue's new message. One that a bus delivers keeps that bus's key, unless the queue has its
+    /// own or [`View::must_change_key`].
+    #[must_use]
+    pub fn message_key(&self, queue: &Queue, from: Option<&Bus>) -> Option<KeyId> {
+        let of_bus = || from.filter(|bus| !self.must_change_key((bus.uid, bus.key), queue)).map(|bus| bus.key);
+        self.keys.own_key(queue.uid).or_else(of_bus).or_else(|| self.shared_key(queue.account))
     }
 
     /// Returns the deletions that some shard group has not confirmed yet.

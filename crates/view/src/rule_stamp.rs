@@ -44,9 +44,12 @@ pub fn direct(view: &View, lane: &Lane) -> Option<u64> {
     {
         return None;
     }
-    // Only the delivery path applies a delay or the queue's own key.
+    // Only the delivery path applies a delay or another key.
+    let keeps_key =
+        |queue| view.bus_by_uid(lane.bus).is_none_or(|bus| !view.must_change_key((bus.uid, bus.key), queue));
     view.queue_of(lane.target.local_arn()?)
         .filter(|queue| !queue.has_limit() && queue.delay_s == 0 && view.keys.own_key(queue.uid).is_none())
+        .filter(|queue| view.keys.is_empty() || keeps_key(queue))
         .map(|queue| queue.uid.0)
 }
 

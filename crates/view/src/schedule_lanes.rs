@@ -16,6 +16,7 @@ use bascule_model::uid::{ControlIndex, Uid};
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::rows::ResourceRow;
 use bascule_statemachine::codec::control::schedule_runs::{LaneName, ScheduleLane};
+use bascule_statemachine::codec::control::schedules::DEFAULT_GROUP;
 use bascule_statemachine::codec::control::schedules::GROUP_KIND;
 
 use crate::persistent::Map;
@@ -55,6 +56,19 @@ impl View {
         let scope = &self.cluster.as_ref()?.scope;
         let (partition, region) = (scope.partition(), scope.region());
         Arn::parse("Arn", &format!("arn:{partition}:scheduler:{region}:{account}:{GROUP_KIND}/{group}")).ok()
+    }
+
+    /// Returns when a group of schedules was created. Earlier runs belong to a deleted group of the same name. It is zero
+    /// for a group that does not exist, and for the default group, which is never deleted.
+    #[must_use]
+    pub fn schedule_group_created(&self, account: AccountId, group: &str) -> Millis {
+        self.resource(GROUP_KIND, account, group).filter(|_| group != DEFAULT_GROUP).map_or(Millis(0), |it| it.created)
+    }
+
+    /// Whether the last schedule of this lane left it before `time`.
+    #[must_use]
+    pub fn was_left_before(&self, lane: Uid, time: Millis) -> bool {
+        self.unused_lanes.get(&lane).is_some_and(|since| *since < time)
     }
 
     /// Whether any account has schedules, or had some recently.

@@ -9,6 +9,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::control::rows::{AccountRow, ResourceRow};
 use bascule_statemachine::codec::control::schedules::{DEFAULT_GROUP, GROUP_DELETING, GROUP_KIND, ScheduleSpec};
+use bascule_statemachine::codec::control::schemas::SCHEMA_KIND;
 use bascule_statemachine::codec::{self, CodecError};
 
 use crate::persistent::Map;
@@ -63,6 +64,12 @@ impl Schedule {
         codec::decode(&Bytes::copy_from_slice(&self.spec))
     }
 
+    /// What it counts for in its account's quota.
+    #[must_use]
+    pub fn size_bytes(&self) -> u64 {
+        (self.name.len() + self.spec.len()) as u64
+    }
+
     fn key(&self) -> NameKey {
         (self.account, self.class, Arc::clone(&self.name))
     }
@@ -87,6 +94,8 @@ pub(super) struct Schedules {
     /// By the uid of the group.
     counts: Map<Uid, u32>,
     deleting_groups: Map<Uid, ()>,
+    /// The size of each account's schedules.
+    bytes: Map<AccountId, u64>,
 }
 
 impl Schedules {
@@ -112,6 +121,7 @@ impl Schedules {
             spec: row.spec.as_ref().into(),
         });
         self.counts.insert(schedule.group, self.count(schedule.group) + 1);
+        self.bytes.insert(account, self.bytes_of(account) + schedule.size_bytes());
         self.names.insert(schedule.key(), Arc::clone(&schedule));
         if schedule.start.0 != 0 {
             if !self.starts.contains_key(&account) {
@@ -138,6 +148,7 @@ impl Schedules {
             return;
         };
         self.names.remove(&schedule.key());
+        self.bytes.insert(schedule.account, self.bytes_of(schedule.account).saturating_sub(schedule.size_bytes()));
         if let Some(starts) = self.starts.get_mut(&schedule.account) {
             starts.remove(&(schedule.start, uid));
             if starts.is_empty() {
@@ -148,6 +159,10 @@ impl Schedules {
             0 | 1 => self.counts.remove(&schedule.group),
             count => self.counts.insert(schedule.group, count - 1),
         };
+    }
+
+    fn bytes_of(&self, account: AccountId) -> u64 {
+        self.bytes.get(&account).copied().unwrap_or_default()
     }
 
     fn count(&self, group: Uid) -> u32 {
@@ -170,6 +185,13 @@ impl View {
                 ..ResourceRow::default()
             });
         }
+    }
+
+    /// Returns the size of an account's schedules, and of the versions of its schemas.
+    #[must_use]
+    pub fn definition_bytes(&self, account: AccountId) -> u64 {
+        let versions = self.resources(SCHEMA_KIND, account).flat_map(|schema| self.versions(schema.uid));
+        self.schedules.bytes_of(account) + versions.map(|version| version.spec.len() as u64).sum::<u64>()
     }
 
     /// Returns the schedule with the name `GROUP/NAME`.

@@ -364,6 +364,61 @@ fn references() -> Vec<Row> {
     ]
 }
 
+/// The copies that a bus keeps, and the fields whose check is derived from their mark.
+fn copies_and_fields() -> Vec<Row> {
+    let day = 86_400_u32;
+    let retention =
+        |seconds: u32| call!(v1::UpdateQueueRequest { queue_name: "mine", message_retention_seconds: seconds });
+    let webhook = |source: &str| call!(v1::UpdateWebhookSourceRequest { name: "w", source: text(source) });
+    let purge = ("sqs:PurgeQueue", "sqs:mine");
+    vec![
+        NoDeny(READ, "", call!(admin::ListDeadLettersRequest { event_bus_name: "secret" })),
+        Free(READ, call!(admin::ListDeadLettersRequest { event_bus_name: "secret", omit_event: true })),
+        Given(call!(v1::CreateArchiveRequest { name: "a", event_bus_arn: "secret" })),
+        NoDeny(READ, "", call!(v1::ReadArchiveRequest { name: "a" })),
+        Free(READ, call!(v1::SearchEventsRequest { event_bus_name: "secret" })),
+        NoDeny(READ, "", call!(v1::SearchEventsRequest { event_bus_name: "secret", detail_type: "t" })),
+        NoDeny(READ, "", call!(v1::PutRuleRequest { event_bus_name: "secret", name: "new", event_pattern: PATTERN })),
+        NoDeny(KEY, "", call!(v1::PutRuleRequest { event_bus_name: "keyed", name: "new", event_pattern: PATTERN })),
+        NoDeny(READ, "", call!(v1::UpdateEventBusRequest { name: "secret", client_token_path: text("$.detail.a") })),
+        Free(READ, call!(v1::UpdateEventBusRequest { name: "secret", client_token_path: text("") })),
+        Free(READ, call!(v1::UpdateEventBusRequest { name: "secret", store_uncompressed: true })),
+        NoDeny(READ, "", call!(v1::UpdateEventBusRequest { name: "secret", store_uncompressed: false })),
+        Given(call!(v1::CreateWebhookSourceRequest {
+            name: "w",
+            event_bus_arn: arn(BUS),
+            source: "s",
+            signature_header: "x-sig"
+        })),
+        Free(READ, webhook("s")),
+        NoDeny(READ, "events:PutEvents", webhook("other")),
+        NoDeny(
+            READ,
+            "events:PutEvents",
+            call!(v1::UpdateWebhookSourceRequest { name: "w", detail_type_from: text("$.card") }),
+        ),
+        Free(purge, retention(14 * day)),
+        NoDeny(purge, "", retention(day)),
+        Given(call!(v1::CreateLogGroupRequest { name: "g" })),
+        NoDeny(
+            ("logs:DeleteLogGroup", "logs:log-group:g"),
+            "logs:*",
+            call!(v1::UpdateLogGroupRequest { name: "g", retention_days: 1_u32 }),
+        ),
+        NoDeny(
+            ("events:DeleteArchive", "events:archive/a"),
+            "events:CreateArchive",
+            call!(v1::UpdateArchiveRequest { name: "a", retention_days: 1_u32 }),
+        ),
+        Given(call!(v1::CreateQueueRequest { name: "q.fifo" })),
+        NoDeny(
+            ("sqs:ReceiveMessage", "sqs:q.fifo"),
+            "",
+            call!(v1::UpdateQueueRequest { queue_name: "q.fifo", content_based_deduplication: true }),
+        ),
+    ]
+}
+
 /// The buses `secret` and `keyed`, each with a rule `r`, the queue `mine` and the user `editor`.
 struct Fixture {
     operator: Client,
@@ -459,6 +514,11 @@ async fn sending_events_somewhere_needs_the_right_to_read_them() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn changing_a_resource_needs_rights_on_its_senders_and_references() -> Outcome {
     check([names(), destinations(), logs(), references()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deny_covers_copies_and_the_fields_that_reveal_or_discard() -> Outcome {
+    check([copies_and_fields()]).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -74,6 +74,10 @@ async fn a_login_survives_the_loss_of_its_node_and_still_ends() -> Outcome {
     let (of_role, late_on_3) = (of_role.at_node_of(&second).await?, late.at_node_of(&third).await?);
     let late = late.at_node_of(&second).await?;
 
+    // Node 2 forgets what it has learned from the audit log of node 1.
+    nodes.node_mut(2)?.kill9()?;
+    nodes.node_mut(2)?.start_again()?;
+    nodes.whole(WAIT_TIMEOUT * 2).await?;
     nodes.node_mut(1)?.kill9()?;
     ensure_needs_both(&ada, &late).await?;
     for browser in [&ada, &of_role, &late, &late_on_3] {

@@ -211,6 +211,9 @@ async fn settings_belong_to_the_management_account_and_survive_a_restore() -> Ou
     let backup = TestBackup::create(&daemon, &outside.path().join("backup"))?;
     let restored = Daemon::start(&backup.restore(&outside.path().join("restored"))?)?;
     let shown: serde_json::Value = serde_json::from_str(&sh(&restored, "bascule cluster settings -o json", 0)?)?;
-    assert_eq!(shown, json!({"RequireReadAccess": false, "RequireTargetRoles": true, "RequireLogGroups": true}));
+    assert_eq!(
+        shown,
+        json!({"RequireReadAccess": false, "RequireTargetRoles": true, "RequireLogGroups": true, "IsolateAccounts": true, "ReserveSources": true})
+    );
     Ok(())
 }

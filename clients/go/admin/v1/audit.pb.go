@@ -599,17 +599,17 @@ var File_bascule_admin_v1_audit_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_audit_proto_rawDesc = "" +
 	"\n" +
-	"\x1cbascule/admin/v1/audit.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"k\n" +
-	"\x0fLookupAttribute\x12)\n" +
-	"\rattribute_key\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fattributeKey\x12-\n" +
-	"\x0fattribute_value\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0eattributeValue\"\x85\x02\n" +
-	"\vAuditFilter\x12N\n" +
-	"\x11lookup_attributes\x18\x01 \x03(\v2!.bascule.admin.v1.LookupAttributeR\x10lookupAttributes\x12;\n" +
-	"\bcategory\x18\x02 \x01(\x0e2\x1f.bascule.admin.v1.AuditCategoryR\bcategory\x12!\n" +
-	"\frefused_only\x18\x03 \x01(\bR\vrefusedOnly\x12#\n" +
+	"\x1cbascule/admin/v1/audit.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"s\n" +
+	"\x0fLookupAttribute\x12-\n" +
+	"\rattribute_key\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\fattributeKey\x121\n" +
+	"\x0fattribute_value\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0eattributeValue\"\xa1\x02\n" +
+	"\vAuditFilter\x12T\n" +
+	"\x11lookup_attributes\x18\x01 \x03(\v2!.bascule.admin.v1.LookupAttributeB\x04\xf8\xc1\x18\x01R\x10lookupAttributes\x12A\n" +
+	"\bcategory\x18\x02 \x01(\x0e2\x1f.bascule.admin.v1.AuditCategoryB\x04\xf8\xc1\x18\x01R\bcategory\x12'\n" +
+	"\frefused_only\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\vrefusedOnly\x12'\n" +
 	"\n" +
-	"account_id\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12!\n" +
-	"\fall_accounts\x18\x05 \x01(\bR\vallAccounts\"\xaa\x01\n" +
+	"account_id\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12'\n" +
+	"\fall_accounts\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01R\vallAccounts\"\xaa\x01\n" +
 	"\vAuditRecord\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x129\n" +
 	"\n" +
@@ -618,21 +618,21 @@ const file_bascule_admin_v1_audit_proto_rawDesc = "" +
 	"\x11cloud_trail_event\x18\x04 \x01(\tR\x0fcloudTrailEvent\";\n" +
 	"\bAuditGap\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x80\x02\n" +
-	"\x13LookupEventsRequest\x125\n" +
-	"\x06filter\x18\x01 \x01(\v2\x1d.bascule.admin.v1.AuditFilterR\x06filter\x129\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x9c\x02\n" +
+	"\x13LookupEventsRequest\x12;\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1d.bascule.admin.v1.AuditFilterB\x04\xf8\xc1\x18\x01R\x06filter\x12?\n" +
 	"\n" +
-	"start_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"start_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartTime\x12;\n" +
+	"\bend_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xa7\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xa7\x01\n" +
 	"\x14LookupEventsResponse\x127\n" +
 	"\arecords\x18\x01 \x03(\v2\x1d.bascule.admin.v1.AuditRecordR\arecords\x12.\n" +
 	"\x04gaps\x18\x02 \x03(\v2\x1a.bascule.admin.v1.AuditGapR\x04gaps\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"P\n" +
-	"\x17TailAuditRecordsRequest\x125\n" +
-	"\x06filter\x18\x01 \x01(\v2\x1d.bascule.admin.v1.AuditFilterR\x06filter\"\x83\x01\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"V\n" +
+	"\x17TailAuditRecordsRequest\x12;\n" +
+	"\x06filter\x18\x01 \x01(\v2\x1d.bascule.admin.v1.AuditFilterB\x04\xf8\xc1\x18\x01R\x06filter\"\x83\x01\n" +
 	"\x18TailAuditRecordsResponse\x127\n" +
 	"\arecords\x18\x01 \x03(\v2\x1d.bascule.admin.v1.AuditRecordR\arecords\x12.\n" +
 	"\x04gaps\x18\x02 \x03(\v2\x1a.bascule.admin.v1.AuditGapR\x04gaps*\x7f\n" +

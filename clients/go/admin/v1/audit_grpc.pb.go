@@ -95,6 +95,8 @@ type AuditClient interface {
 	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
 	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
 	//     denial of each action are listed.
+	//   - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
+	//     Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
 	//   - `controlIndex`: the version of the configuration that authorized the call.
 	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
 	//   - `pending`: the record was written before the call took effect.
@@ -264,6 +266,8 @@ type AuditServer interface {
 	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
 	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
 	//     denial of each action are listed.
+	//   - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
+	//     Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
 	//   - `controlIndex`: the version of the configuration that authorized the call.
 	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
 	//   - `pending`: the record was written before the call took effect.

@@ -605,25 +605,25 @@ var File_bascule_admin_v1_audit_proofs_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"\n" +
-	"#bascule/admin/v1/audit_proofs.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\"\x1a\n" +
+	"#bascule/admin/v1/audit_proofs.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\"\x1a\n" +
 	"\x18GetAuditPublicKeyRequest\"h\n" +
 	"\x19GetAuditPublicKeyResponse\x12\x1d\n" +
 	"\n" +
 	"public_key\x18\x01 \x01(\tR\tpublicKey\x12,\n" +
-	"\x12current_public_key\x18\x02 \x01(\tR\x10currentPublicKey\":\n" +
-	"\x17GetAuditManifestRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\x12current_public_key\x18\x02 \x01(\tR\x10currentPublicKey\"@\n" +
+	"\x17GetAuditManifestRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\x96\x01\n" +
 	"\x18GetAuditManifestResponse\x12\x1a\n" +
 	"\bmanifest\x18\x01 \x01(\tR\bmanifest\x122\n" +
 	"\x04logs\x18\x02 \x03(\v2\x1e.bascule.admin.v1.AuditLogHeadR\x04logs\x12*\n" +
-	"\x10acknowledgements\x18\x03 \x01(\tR\x10acknowledgements\"\x9f\x01\n" +
-	"\x1bAcknowledgeAuditLossRequest\x12\x18\n" +
-	"\x04loss\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04loss\x12\x1c\n" +
-	"\x06reason\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x06reason\x12#\n" +
+	"\x10acknowledgements\x18\x03 \x01(\tR\x10acknowledgements\"\xb1\x01\n" +
+	"\x1bAcknowledgeAuditLossRequest\x12\x1c\n" +
+	"\x04loss\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04loss\x12 \n" +
+	"\x06reason\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06reason\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"C\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"C\n" +
 	"\x1cAcknowledgeAuditLossResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc3\x01\n" +
 	"\fAuditLogHead\x12\x17\n" +
@@ -636,14 +636,14 @@ const file_bascule_admin_v1_audit_proofs_proto_rawDesc = "" +
 	"checkpoint\x18\x05 \x01(\tR\n" +
 	"checkpoint\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x19\n" +
-	"\bhas_gaps\x18\a \x01(\bR\ahasGaps\"\xa7\x01\n" +
-	"\x13ReadAuditLogRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
-	"\x03log\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x03log\x12\x1f\n" +
-	"\vstart_index\x18\x03 \x01(\x04R\n" +
-	"startIndex\x12\x1b\n" +
-	"\tend_index\x18\x04 \x01(\x04R\bendIndex\x12!\n" +
-	"\finclude_tree\x18\x05 \x01(\bR\vincludeTree\"}\n" +
+	"\bhas_gaps\x18\a \x01(\bR\ahasGaps\"\xc3\x01\n" +
+	"\x13ReadAuditLogRequest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\x06nodeId\x12\x1a\n" +
+	"\x03log\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x03log\x12%\n" +
+	"\vstart_index\x18\x03 \x01(\x04B\x04\xf8\xc1\x18\x01R\n" +
+	"startIndex\x12!\n" +
+	"\tend_index\x18\x04 \x01(\x04B\x04\xf8\xc1\x18\x01R\bendIndex\x12'\n" +
+	"\finclude_tree\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01R\vincludeTree\"}\n" +
 	"\x14ReadAuditLogResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x03(\tR\arecords\x12\x1d\n" +
 	"\n" +

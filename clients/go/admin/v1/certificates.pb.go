@@ -368,28 +368,28 @@ var File_bascule_admin_v1_certificates_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_certificates_proto_rawDesc = "" +
 	"\n" +
-	"#bascule/admin/v1/certificates.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb2\x01\n" +
+	"#bascule/admin/v1/certificates.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xb2\x01\n" +
 	"\x12RevokedCertificate\x12#\n" +
 	"\rserial_number\x18\x01 \x01(\tR\fserialNumber\x12\x1a\n" +
 	"\bidentity\x18\x02 \x01(\tR\bidentity\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12C\n" +
-	"\x0frevocation_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0erevocationTime\"\xd5\x01\n" +
-	"\x18RevokeCertificateRequest\x12)\n" +
-	"\rserial_number\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fserialNumber\x12&\n" +
-	"\vcertificate\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vcertificate\x12\x1c\n" +
-	"\x06reason\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\x06reason\x12#\n" +
+	"\x0frevocation_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0erevocationTime\"\xeb\x01\n" +
+	"\x18RevokeCertificateRequest\x12-\n" +
+	"\rserial_number\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\fserialNumber\x12*\n" +
+	"\vcertificate\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vcertificate\x12 \n" +
+	"\x06reason\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06reason\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xbe\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xbe\x01\n" +
 	"\x19RevokeCertificateResponse\x12U\n" +
 	"\x13revoked_certificate\x18\x01 \x01(\v2$.bascule.admin.v1.RevokedCertificateR\x12revokedCertificate\x12%\n" +
 	"\x0ecovers_callers\x18\x02 \x01(\bR\rcoversCallers\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x83\x01\n" +
-	"\x1eListRevokedCertificatesRequest\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x93\x01\n" +
+	"\x1eListRevokedCertificatesRequest\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xa2\x01\n" +
 	"\x1fListRevokedCertificatesResponse\x12W\n" +
 	"\x14revoked_certificates\x18\x01 \x03(\v2$.bascule.admin.v1.RevokedCertificateR\x13revokedCertificates\x12&\n" +

@@ -279,8 +279,14 @@ type ClusterSettings struct {
 	// Events for a missing log group create it. If off, they go to the daemon's log, unless they had a customer-managed
 	// key. It has no effect on `basculed dev` or on a node with `delivery.log_folder`.
 	RequireLogGroups bool `protobuf:"varint,3,opt,name=require_log_groups,json=requireLogGroups,proto3" json:"require_log_groups,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// What is open without naming an account is open only to the management account: private address ranges, and
+	// unused certificate identities.
+	IsolateAccounts bool `protobuf:"varint,4,opt,name=isolate_accounts,json=isolateAccounts,proto3" json:"isolate_accounts,omitempty"`
+	// Callers cannot use a source that starts with `aws.` or `bascule.` in any letter case. If off, only lower case is
+	// refused.
+	ReserveSources bool `protobuf:"varint,5,opt,name=reserve_sources,json=reserveSources,proto3" json:"reserve_sources,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ClusterSettings) Reset() {
@@ -330,6 +336,20 @@ func (x *ClusterSettings) GetRequireTargetRoles() bool {
 func (x *ClusterSettings) GetRequireLogGroups() bool {
 	if x != nil {
 		return x.RequireLogGroups
+	}
+	return false
+}
+
+func (x *ClusterSettings) GetIsolateAccounts() bool {
+	if x != nil {
+		return x.IsolateAccounts
+	}
+	return false
+}
+
+func (x *ClusterSettings) GetReserveSources() bool {
+	if x != nil {
+		return x.ReserveSources
 	}
 	return false
 }
@@ -435,6 +455,10 @@ type UpdateClusterSettingsRequest struct {
 	RequireTargetRoles *bool `protobuf:"varint,2,opt,name=require_target_roles,json=requireTargetRoles,proto3,oneof" json:"require_target_roles,omitempty"`
 	// Whether events for a missing log group create it.
 	RequireLogGroups *bool `protobuf:"varint,3,opt,name=require_log_groups,json=requireLogGroups,proto3,oneof" json:"require_log_groups,omitempty"`
+	// Whether what names no account is open only to the management account. Needs feature level 4.
+	IsolateAccounts *bool `protobuf:"varint,4,opt,name=isolate_accounts,json=isolateAccounts,proto3,oneof" json:"isolate_accounts,omitempty"`
+	// Whether reserved sources are refused in any letter case. Needs feature level 4.
+	ReserveSources *bool `protobuf:"varint,5,opt,name=reserve_sources,json=reserveSources,proto3,oneof" json:"reserve_sources,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -490,6 +514,20 @@ func (x *UpdateClusterSettingsRequest) GetRequireTargetRoles() bool {
 func (x *UpdateClusterSettingsRequest) GetRequireLogGroups() bool {
 	if x != nil && x.RequireLogGroups != nil {
 		return *x.RequireLogGroups
+	}
+	return false
+}
+
+func (x *UpdateClusterSettingsRequest) GetIsolateAccounts() bool {
+	if x != nil && x.IsolateAccounts != nil {
+		return *x.IsolateAccounts
+	}
+	return false
+}
+
+func (x *UpdateClusterSettingsRequest) GetReserveSources() bool {
+	if x != nil && x.ReserveSources != nil {
+		return *x.ReserveSources
 	}
 	return false
 }
@@ -3642,26 +3680,32 @@ var File_bascule_admin_v1_cluster_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\x1ebascule/admin/v1/cluster.proto\x12\x10bascule.admin.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa1\x01\n" +
+	"\x1ebascule/admin/v1/cluster.proto\x12\x10bascule.admin.v1\x1a\x1cbascule/v1/archive_gap.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xf5\x01\n" +
 	"\x0fClusterSettings\x12.\n" +
 	"\x13require_read_access\x18\x01 \x01(\bR\x11requireReadAccess\x120\n" +
 	"\x14require_target_roles\x18\x02 \x01(\bR\x12requireTargetRoles\x12,\n" +
-	"\x12require_log_groups\x18\x03 \x01(\bR\x10requireLogGroups\"A\n" +
-	"\x1eDescribeClusterSettingsRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\x12require_log_groups\x18\x03 \x01(\bR\x10requireLogGroups\x12)\n" +
+	"\x10isolate_accounts\x18\x04 \x01(\bR\x0fisolateAccounts\x12'\n" +
+	"\x0freserve_sources\x18\x05 \x01(\bR\x0ereserveSources\"G\n" +
+	"\x1eDescribeClusterSettingsRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"`\n" +
 	"\x1fDescribeClusterSettingsResponse\x12=\n" +
-	"\bsettings\x18\x01 \x01(\v2!.bascule.admin.v1.ClusterSettingsR\bsettings\"\xcf\x02\n" +
-	"\x1cUpdateClusterSettingsRequest\x123\n" +
-	"\x13require_read_access\x18\x01 \x01(\bH\x00R\x11requireReadAccess\x88\x01\x01\x125\n" +
-	"\x14require_target_roles\x18\x02 \x01(\bH\x01R\x12requireTargetRoles\x88\x01\x01\x121\n" +
-	"\x12require_log_groups\x18\x03 \x01(\bH\x02R\x10requireLogGroups\x88\x01\x01\x12#\n" +
+	"\bsettings\x18\x01 \x01(\v2!.bascule.admin.v1.ClusterSettingsR\bsettings\"\xfe\x03\n" +
+	"\x1cUpdateClusterSettingsRequest\x129\n" +
+	"\x13require_read_access\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01H\x00R\x11requireReadAccess\x88\x01\x01\x12;\n" +
+	"\x14require_target_roles\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01H\x01R\x12requireTargetRoles\x88\x01\x01\x127\n" +
+	"\x12require_log_groups\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01H\x02R\x10requireLogGroups\x88\x01\x01\x124\n" +
+	"\x10isolate_accounts\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x01H\x03R\x0fisolateAccounts\x88\x01\x01\x122\n" +
+	"\x0freserve_sources\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01H\x04R\x0ereserveSources\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x16\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x16\n" +
 	"\x14_require_read_accessB\x17\n" +
 	"\x15_require_target_rolesB\x15\n" +
-	"\x13_require_log_groups\"\x83\x01\n" +
+	"\x13_require_log_groupsB\x13\n" +
+	"\x11_isolate_accountsB\x12\n" +
+	"\x10_reserve_sources\"\x83\x01\n" +
 	"\x1dUpdateClusterSettingsResponse\x12=\n" +
 	"\bsettings\x18\x01 \x01(\v2!.bascule.admin.v1.ClusterSettingsR\bsettings\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x84\x03\n" +
@@ -3800,19 +3844,19 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x0fsilent_node_ids\x18\x05 \x03(\x04R\rsilentNodeIds\x12\x12\n" +
 	"\x04held\x18\x06 \x01(\bR\x04held\x129\n" +
 	"\n" +
-	"raise_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\traiseTime\"`\n" +
-	"\x14FinishUpgradeRequest\x12#\n" +
+	"raise_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\traiseTime\"j\n" +
+	"\x14FinishUpgradeRequest\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"R\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"R\n" +
 	"\x15FinishUpgradeResponse\x12\x14\n" +
 	"\x05level\x18\x01 \x01(\rR\x05level\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"~\n" +
-	"\x19ListUpgradeChangesRequest\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8e\x01\n" +
+	"\x19ListUpgradeChangesRequest\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xcb\x01\n" +
 	"\x1aListUpgradeChangesResponse\x129\n" +
 	"\achanges\x18\x01 \x03(\v2\x1f.bascule.admin.v1.OutcomeChangeR\achanges\x12J\n" +
@@ -3835,13 +3879,13 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
 	"totalBytes\x12,\n" +
 	"\x12refuse_below_bytes\x18\x04 \x01(\x04R\x10refuseBelowBytes\x121\n" +
-	"\x05stage\x18\x05 \x01(\x0e2\x1b.bascule.admin.v1.DiskStageR\x05stage\"\x98\x01\n" +
-	"\x10ListNodesRequest\x12!\n" +
-	"\finclude_gone\x18\x01 \x01(\bR\vincludeGone\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x05stage\x18\x05 \x01(\x0e2\x1b.bascule.admin.v1.DiskStageR\x05stage\"\xae\x01\n" +
+	"\x10ListNodesRequest\x12'\n" +
+	"\finclude_gone\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\vincludeGone\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"i\n" +
 	"\x11ListNodesResponse\x12,\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x16.bascule.admin.v1.NodeR\x05nodes\x12&\n" +
@@ -3851,66 +3895,66 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x04zone\x18\x02 \x01(\tR\x04zone\x12?\n" +
 	"\rcreation_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12+\n" +
-	"\x0fused_by_node_id\x18\x05 \x01(\x04B\x04\xd8\xc1\x18\x01R\fusedByNodeId\"\x9f\x01\n" +
-	"\x16CreateJoinTokenRequest\x12\x18\n" +
-	"\x04zone\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x04zone\x12!\n" +
-	"\flife_seconds\x18\x02 \x01(\rR\vlifeSeconds\x12#\n" +
+	"\x0fused_by_node_id\x18\x05 \x01(\x04B\x04\xd8\xc1\x18\x01R\fusedByNodeId\"\xb3\x01\n" +
+	"\x16CreateJoinTokenRequest\x12\x1c\n" +
+	"\x04zone\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04zone\x12'\n" +
+	"\flife_seconds\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\vlifeSeconds\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x96\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x96\x01\n" +
 	"\x17CreateJoinTokenResponse\x12:\n" +
 	"\n" +
 	"join_token\x18\x01 \x01(\v2\x1b.bascule.admin.v1.JoinTokenR\tjoinToken\x12\x1a\n" +
 	"\x05token\x18\x02 \x01(\tB\x04\xe0\xc1\x18\x01R\x05token\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"z\n" +
-	"\x15ListJoinTokensRequest\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8a\x01\n" +
+	"\x15ListJoinTokensRequest\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"~\n" +
 	"\x16ListJoinTokensResponse\x12<\n" +
 	"\vjoin_tokens\x18\x01 \x03(\v2\x1b.bascule.admin.v1.JoinTokenR\n" +
 	"joinTokens\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x83\x01\n" +
-	"\x16DeleteJoinTokenRequest\x12\x1f\n" +
-	"\btoken_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\atokenId\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x91\x01\n" +
+	"\x16DeleteJoinTokenRequest\x12#\n" +
+	"\btoken_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\atokenId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\">\n" +
 	"\x17DeleteJoinTokenResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"u\n" +
-	"\x10DrainNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x85\x01\n" +
+	"\x10DrainNodeRequest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\x06nodeId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x90\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x90\x01\n" +
 	"\x11DrainNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"v\n" +
-	"\x11ResumeNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x86\x01\n" +
+	"\x11ResumeNodeRequest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\x06nodeId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x91\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x91\x01\n" +
 	"\x12ResumeNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa5\x01\n" +
-	"\x11RemoveNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12-\n" +
-	"\x12without_redundancy\x18\x02 \x01(\bR\x11withoutRedundancy\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbb\x01\n" +
+	"\x11RemoveNodeRequest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\x06nodeId\x123\n" +
+	"\x12without_redundancy\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x04R\x11withoutRedundancy\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xc2\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xc2\x01\n" +
 	"\x12RemoveNodeResponse\x12*\n" +
 	"\x04node\x18\x01 \x01(\v2\x16.bascule.admin.v1.NodeR\x04node\x12*\n" +
 	"\x04plan\x18\x02 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x12/\n" +
 	"\bwarnings\x18\x03 \x03(\v2\x13.bascule.v1.WarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"-\n" +
-	"\x12CanStopNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\"h\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"3\n" +
+	"\x12CanStopNodeRequest\x12\x1d\n" +
+	"\anode_id\x18\x01 \x01(\x04B\x04\xf8\xc1\x18\x01R\x06nodeId\"h\n" +
 	"\x13CanStopNodeResponse\x12\x19\n" +
 	"\bcan_stop\x18\x01 \x01(\bR\acanStop\x12\x1c\n" +
 	"\tobstacles\x18\x02 \x03(\tR\tobstacles\x12\x18\n" +

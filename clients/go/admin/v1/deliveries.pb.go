@@ -658,11 +658,11 @@ var File_bascule_admin_v1_deliveries_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"\n" +
-	"!bascule/admin/v1/deliveries.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x82\x01\n" +
-	"\x17DescribeDeliveryRequest\x12*\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
-	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
-	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\"V\n" +
+	"!bascule/admin/v1/deliveries.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x18bascule/v1/targets.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x8e\x01\n" +
+	"\x17DescribeDeliveryRequest\x12.\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x04rule\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12%\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\btargetId\"V\n" +
 	"\x18DescribeDeliveryResponse\x12:\n" +
 	"\atargets\x18\x01 \x03(\v2 .bascule.admin.v1.TargetDeliveryR\atargets\"\xb7\x05\n" +
 	"\x0eTargetDelivery\x12\x1b\n" +
@@ -683,14 +683,14 @@ const file_bascule_admin_v1_deliveries_proto_rawDesc = "" +
 	"\x0flast_error_code\x18\f \x01(\tR\rlastErrorCode\x12,\n" +
 	"\x12last_error_message\x18\r \x01(\tR\x10lastErrorMessage\x12B\n" +
 	"\x0flast_error_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12.\n" +
-	"\x10failing_node_ids\x18\x10 \x03(\x04B\x04\xd8\xc1\x18\x01R\x0efailingNodeIds\"\xca\x01\n" +
-	"\x1dListRecordedDeliveriesRequest\x12*\n" +
-	"\x0eevent_bus_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\feventBusName\x12\x18\n" +
-	"\x04rule\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04rule\x12!\n" +
-	"\ttarget_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x10failing_node_ids\x18\x10 \x03(\x04B\x04\xd8\xc1\x18\x01R\x0efailingNodeIds\"\xe0\x01\n" +
+	"\x1dListRecordedDeliveriesRequest\x12.\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12\x1c\n" +
+	"\x04rule\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04rule\x12%\n" +
+	"\ttarget_id\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\btargetId\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x8c\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x8c\x01\n" +
 	"\x1eListRecordedDeliveriesResponse\x12B\n" +
 	"\n" +
 	"deliveries\x18\x01 \x03(\v2\".bascule.admin.v1.RecordedDeliveryR\n" +

@@ -647,9 +647,10 @@ type AccountUsage struct {
 	AccountId string `protobuf:"bytes,1,opt,name=account_id,json=accountId,proto3" json:"account_id,omitempty"`
 	// Its quotas.
 	Quotas *AccountQuotas `protobuf:"bytes,2,opt,name=quotas,proto3" json:"quotas,omitempty"`
-	// The sum of the next five fields.
+	// The sum of the next five fields and of `definition_bytes`.
 	StoredBytes uint64 `protobuf:"varint,3,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`
-	// Events that wait for delivery, dead letters and quarantined events.
+	// Events that wait for delivery, dead letters and quarantined events. Those that are kept only for another account
+	// count for that account.
 	EventBusBytes uint64 `protobuf:"varint,4,opt,name=event_bus_bytes,json=eventBusBytes,proto3" json:"event_bus_bytes,omitempty"`
 	// Messages in queues.
 	QueueBytes uint64 `protobuf:"varint,5,opt,name=queue_bytes,json=queueBytes,proto3" json:"queue_bytes,omitempty"`
@@ -665,6 +666,8 @@ type AccountUsage struct {
 	DiskShareBytes *uint64 `protobuf:"varint,10,opt,name=disk_share_bytes,json=diskShareBytes,proto3,oneof" json:"disk_share_bytes,omitempty"`
 	// Its archives that have a size limit, in order of name.
 	LimitedArchives []*LimitedArchive `protobuf:"bytes,11,rep,name=limited_archives,json=limitedArchives,proto3" json:"limited_archives,omitempty"`
+	// Schedules with their inputs, and the versions of schemas.
+	DefinitionBytes uint64 `protobuf:"varint,12,opt,name=definition_bytes,json=definitionBytes,proto3" json:"definition_bytes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -774,6 +777,13 @@ func (x *AccountUsage) GetLimitedArchives() []*LimitedArchive {
 		return x.LimitedArchives
 	}
 	return nil
+}
+
+func (x *AccountUsage) GetDefinitionBytes() uint64 {
+	if x != nil {
+		return x.DefinitionBytes
+	}
+	return 0
 }
 
 // What an archive with a size limit uses.
@@ -899,7 +909,7 @@ var File_bascule_admin_v1_quotas_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/admin/v1/quotas.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\"\xfe\x02\n" +
+	"\x1dbascule/admin/v1/quotas.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\"\xfe\x02\n" +
 	"\vQuotaValues\x125\n" +
 	"\x17event_buses_per_account\x18\x01 \x01(\rR\x14eventBusesPerAccount\x12-\n" +
 	"\x13rules_per_event_bus\x18\x02 \x01(\rR\x10rulesPerEventBus\x12(\n" +
@@ -907,24 +917,24 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x17connections_per_account\x18\x04 \x01(\rR\x15connectionsPerAccount\x12?\n" +
 	"\x1capi_destinations_per_account\x18\x05 \x01(\rR\x19apiDestinationsPerAccount\x12,\n" +
 	"\x12queues_per_account\x18\x06 \x01(\rR\x10queuesPerAccount\x128\n" +
-	"\x18event_pattern_characters\x18\a \x01(\rR\x16eventPatternCharacters\"8\n" +
-	"\x15DescribeQuotasRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\x18event_pattern_characters\x18\a \x01(\rR\x16eventPatternCharacters\">\n" +
+	"\x15DescribeQuotasRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\x8a\x01\n" +
 	"\x16DescribeQuotasResponse\x125\n" +
 	"\x06quotas\x18\x01 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\x06quotas\x129\n" +
-	"\bdefaults\x18\x02 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\bdefaults\"\xad\x05\n" +
-	"\x13UpdateQuotasRequest\x12:\n" +
-	"\x17event_buses_per_account\x18\x01 \x01(\rH\x00R\x14eventBusesPerAccount\x88\x01\x01\x122\n" +
-	"\x13rules_per_event_bus\x18\x02 \x01(\rH\x01R\x10rulesPerEventBus\x88\x01\x01\x12-\n" +
-	"\x10targets_per_rule\x18\x03 \x01(\rH\x02R\x0etargetsPerRule\x88\x01\x01\x12;\n" +
-	"\x17connections_per_account\x18\x04 \x01(\rH\x03R\x15connectionsPerAccount\x88\x01\x01\x12D\n" +
-	"\x1capi_destinations_per_account\x18\x05 \x01(\rH\x04R\x19apiDestinationsPerAccount\x88\x01\x01\x121\n" +
-	"\x12queues_per_account\x18\x06 \x01(\rH\x05R\x10queuesPerAccount\x88\x01\x01\x12=\n" +
-	"\x18event_pattern_characters\x18\a \x01(\rH\x06R\x16eventPatternCharacters\x88\x01\x01\x12#\n" +
+	"\bdefaults\x18\x02 \x01(\v2\x1d.bascule.admin.v1.QuotaValuesR\bdefaults\"\xe1\x05\n" +
+	"\x13UpdateQuotasRequest\x12@\n" +
+	"\x17event_buses_per_account\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\x14eventBusesPerAccount\x88\x01\x01\x128\n" +
+	"\x13rules_per_event_bus\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01H\x01R\x10rulesPerEventBus\x88\x01\x01\x123\n" +
+	"\x10targets_per_rule\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x02R\x0etargetsPerRule\x88\x01\x01\x12A\n" +
+	"\x17connections_per_account\x18\x04 \x01(\rB\x04\xf8\xc1\x18\x01H\x03R\x15connectionsPerAccount\x88\x01\x01\x12J\n" +
+	"\x1capi_destinations_per_account\x18\x05 \x01(\rB\x04\xf8\xc1\x18\x01H\x04R\x19apiDestinationsPerAccount\x88\x01\x01\x127\n" +
+	"\x12queues_per_account\x18\x06 \x01(\rB\x04\xf8\xc1\x18\x01H\x05R\x10queuesPerAccount\x88\x01\x01\x12C\n" +
+	"\x18event_pattern_characters\x18\a \x01(\rB\x04\xf8\xc1\x18\x01H\x06R\x16eventPatternCharacters\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x1a\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x1a\n" +
 	"\x18_event_buses_per_accountB\x16\n" +
 	"\x14_rules_per_event_busB\x13\n" +
 	"\x11_targets_per_ruleB\x1a\n" +
@@ -937,22 +947,22 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
 	"\rAccountQuotas\x12!\n" +
 	"\fstored_bytes\x18\x01 \x01(\x04R\vstoredBytes\x12*\n" +
-	"\x11events_per_second\x18\x02 \x01(\rR\x0feventsPerSecond\"\x8b\x02\n" +
-	"\x1aUpdateAccountQuotasRequest\x12#\n" +
+	"\x11events_per_second\x18\x02 \x01(\rR\x0feventsPerSecond\"\xa5\x02\n" +
+	"\x1aUpdateAccountQuotasRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12&\n" +
-	"\fstored_bytes\x18\x02 \x01(\x04H\x00R\vstoredBytes\x88\x01\x01\x12/\n" +
-	"\x11events_per_second\x18\x03 \x01(\rH\x01R\x0feventsPerSecond\x88\x01\x01\x12#\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12,\n" +
+	"\fstored_bytes\x18\x02 \x01(\x04B\x04\xf8\xc1\x18\x01H\x00R\vstoredBytes\x88\x01\x01\x125\n" +
+	"\x11events_per_second\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01H\x01R\x0feventsPerSecond\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x0f\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0f\n" +
 	"\r_stored_bytesB\x14\n" +
 	"\x12_events_per_second\"{\n" +
 	"\x1bUpdateAccountQuotasResponse\x127\n" +
 	"\x06quotas\x18\x01 \x01(\v2\x1f.bascule.admin.v1.AccountQuotasR\x06quotas\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\">\n" +
-	"\x19DescribeQuotaUsageRequest\x12!\n" +
-	"\fall_accounts\x18\x01 \x01(\bR\vallAccounts\"\x8d\x04\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"D\n" +
+	"\x19DescribeQuotaUsageRequest\x12'\n" +
+	"\fall_accounts\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\vallAccounts\"\xb8\x04\n" +
 	"\fAccountUsage\x12\x1d\n" +
 	"\n" +
 	"account_id\x18\x01 \x01(\tR\taccountId\x127\n" +
@@ -967,7 +977,8 @@ const file_bascule_admin_v1_quotas_proto_rawDesc = "" +
 	"\x11events_per_second\x18\t \x01(\x04R\x0feventsPerSecond\x12-\n" +
 	"\x10disk_share_bytes\x18\n" +
 	" \x01(\x04H\x00R\x0ediskShareBytes\x88\x01\x01\x12K\n" +
-	"\x10limited_archives\x18\v \x03(\v2 .bascule.admin.v1.LimitedArchiveR\x0flimitedArchivesB\x13\n" +
+	"\x10limited_archives\x18\v \x03(\v2 .bascule.admin.v1.LimitedArchiveR\x0flimitedArchives\x12)\n" +
+	"\x10definition_bytes\x18\f \x01(\x04R\x0fdefinitionBytesB\x13\n" +
 	"\x11_disk_share_bytes\"`\n" +
 	"\x0eLimitedArchive\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +

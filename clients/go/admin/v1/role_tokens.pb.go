@@ -469,27 +469,27 @@ var File_bascule_admin_v1_role_tokens_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_role_tokens_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x01\n" +
+	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x01\n" +
 	"\fRoleTokenKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x129\n" +
 	"\x05state\x18\x02 \x01(\x0e2#.bascule.admin.v1.RoleTokenKeyStateR\x05state\x12=\n" +
 	"\fsigning_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vsigningTime\x12B\n" +
-	"\talgorithm\x18\x04 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\"A\n" +
-	"\x1eDescribeRoleTokenIssuerRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\talgorithm\x18\x04 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\"G\n" +
+	"\x1eDescribeRoleTokenIssuerRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xb0\x01\n" +
 	"\x1fDescribeRoleTokenIssuerResponse\x12\x16\n" +
 	"\x06issuer\x18\x01 \x01(\tR\x06issuer\x122\n" +
 	"\x04keys\x18\x02 \x03(\v2\x1e.bascule.admin.v1.RoleTokenKeyR\x04keys\x12-\n" +
 	"\x12discovery_document\x18\x03 \x01(\tR\x11discoveryDocument\x12\x12\n" +
-	"\x04jwks\x18\x04 \x01(\tR\x04jwks\"\xfd\x01\n" +
-	"\x19RotateRoleTokenKeyRequest\x12(\n" +
-	"\rdelay_seconds\x18\x01 \x01(\rH\x00R\fdelaySeconds\x88\x01\x01\x12\x16\n" +
-	"\x06revoke\x18\x02 \x01(\bR\x06revoke\x12B\n" +
-	"\talgorithm\x18\x03 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\x12#\n" +
+	"\x04jwks\x18\x04 \x01(\tR\x04jwks\"\x99\x02\n" +
+	"\x19RotateRoleTokenKeyRequest\x12.\n" +
+	"\rdelay_seconds\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\fdelaySeconds\x88\x01\x01\x12\x1c\n" +
+	"\x06revoke\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\x06revoke\x12H\n" +
+	"\talgorithm\x18\x03 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmB\x04\xf8\xc1\x18\x01R\talgorithm\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x10\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x10\n" +
 	"\x0e_delay_seconds\"u\n" +
 	"\x1aRotateRoleTokenKeyResponse\x122\n" +
 	"\x04keys\x18\x01 \x03(\v2\x1e.bascule.admin.v1.RoleTokenKeyR\x04keys\x12#\n" +

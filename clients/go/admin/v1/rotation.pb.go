@@ -664,18 +664,18 @@ var File_bascule_admin_v1_rotation_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\n" +
-	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x01\n" +
-	"\x14StartRotationRequest\x12\x19\n" +
-	"\broot_key\x18\x01 \x01(\bR\arootKey\x12\x1c\n" +
-	"\tauthority\x18\x02 \x01(\bR\tauthority\x12+\n" +
-	"\x11node_certificates\x18\x03 \x01(\bR\x10nodeCertificates\x12#\n" +
+	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x01\n" +
+	"\x14StartRotationRequest\x12\x1f\n" +
+	"\broot_key\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\arootKey\x12\"\n" +
+	"\tauthority\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\tauthority\x121\n" +
+	"\x11node_certificates\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x10nodeCertificates\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"<\n" +
 	"\x15StartRotationResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\":\n" +
-	"\x17DescribeRotationRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"@\n" +
+	"\x17DescribeRotationRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xc3\x04\n" +
 	"\x18DescribeRotationResponse\x12\x1f\n" +
 	"\vin_progress\x18\x01 \x01(\bR\n" +
@@ -701,12 +701,12 @@ const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12C\n" +
 	"\x0fexpiration_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12 \n" +
-	"\vcertificate\x18\x04 \x01(\tR\vcertificate\"v\n" +
-	"\x14RetireOldKeysRequest\x12\x14\n" +
-	"\x05force\x18\x01 \x01(\bR\x05force\x12#\n" +
+	"\vcertificate\x18\x04 \x01(\tR\vcertificate\"\x86\x01\n" +
+	"\x14RetireOldKeysRequest\x12\x1a\n" +
+	"\x05force\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\x05force\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"<\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"<\n" +
 	"\x15RetireOldKeysResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\xed\x02\n" +
 	"\fRotationStep\x12\x1d\n" +

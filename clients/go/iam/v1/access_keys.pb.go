@@ -671,50 +671,50 @@ var File_bascule_iam_v1_access_keys_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_access_keys_proto_rawDesc = "" +
 	"\n" +
-	" bascule/iam/v1/access_keys.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x01\n" +
+	" bascule/iam/v1/access_keys.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x17bascule/v1/secret.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc6\x01\n" +
 	"\tAccessKey\x12\x1b\n" +
 	"\tuser_name\x18\x01 \x01(\tR\buserName\x12\"\n" +
 	"\raccess_key_id\x18\x02 \x01(\tR\vaccessKeyId\x127\n" +
 	"\x06status\x18\x03 \x01(\x0e2\x1f.bascule.iam.v1.AccessKeyStatusR\x06status\x12?\n" +
-	"\rcreation_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"\x85\x01\n" +
-	"\x16CreateAccessKeyRequest\x12!\n" +
-	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12#\n" +
+	"\rcreation_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\"\x93\x01\n" +
+	"\x16CreateAccessKeyRequest\x12%\n" +
+	"\tuser_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\buserName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb8\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xb8\x01\n" +
 	"\x17CreateAccessKeyResponse\x128\n" +
 	"\n" +
 	"access_key\x18\x01 \x01(\v2\x19.bascule.iam.v1.AccessKeyR\taccessKey\x12>\n" +
 	"\x11secret_access_key\x18\x02 \x01(\v2\x12.bascule.v1.SecretR\x0fsecretAccessKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9d\x01\n" +
-	"\x15ListAccessKeysRequest\x12!\n" +
-	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb1\x01\n" +
+	"\x15ListAccessKeysRequest\x12%\n" +
+	"\tuser_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\buserName\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"|\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"|\n" +
 	"\x16ListAccessKeysResponse\x12:\n" +
 	"\vaccess_keys\x18\x01 \x03(\v2\x19.bascule.iam.v1.AccessKeyR\n" +
 	"accessKeys\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xe8\x01\n" +
-	"\x16UpdateAccessKeyRequest\x12!\n" +
-	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12(\n" +
-	"\raccess_key_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x03R\vaccessKeyId\x127\n" +
-	"\x06status\x18\x03 \x01(\x0e2\x1f.bascule.iam.v1.AccessKeyStatusR\x06status\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x80\x02\n" +
+	"\x16UpdateAccessKeyRequest\x12%\n" +
+	"\tuser_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\buserName\x12,\n" +
+	"\raccess_key_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x03\xf8\xc1\x18\x01R\vaccessKeyId\x12=\n" +
+	"\x06status\x18\x03 \x01(\x0e2\x1f.bascule.iam.v1.AccessKeyStatusB\x04\xf8\xc1\x18\x01R\x06status\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"x\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"x\n" +
 	"\x17UpdateAccessKeyResponse\x128\n" +
 	"\n" +
 	"access_key\x18\x01 \x01(\v2\x19.bascule.iam.v1.AccessKeyR\taccessKey\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xaf\x01\n" +
-	"\x16DeleteAccessKeyRequest\x12!\n" +
-	"\tuser_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\buserName\x12(\n" +
-	"\raccess_key_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x03R\vaccessKeyId\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
+	"\x16DeleteAccessKeyRequest\x12%\n" +
+	"\tuser_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\buserName\x12,\n" +
+	"\raccess_key_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x03\xf8\xc1\x18\x01R\vaccessKeyId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\">\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\">\n" +
 	"\x17DeleteAccessKeyResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*r\n" +
 	"\x0fAccessKeyStatus\x12!\n" +

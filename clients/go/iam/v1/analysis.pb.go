@@ -188,6 +188,7 @@ type AccessFinding struct {
 	//   - `OTHER_REGION`: the policy admits an account, role or organization of another region, even if that region is not
 	//     linked.
 	//   - `NO_POLICY`: a custom bus has no policy.
+	//   - `OPEN_SETTING`: a cluster setting is off that new clusters have. The message has the command that turns it on.
 	//   - `NEW_ACCESS`: the new document allows a request that the previous document does not allow.
 	//   - `DENY_REMOVED`: the new document no longer denies a request.
 	//   - `UNUSED_ACCESS`: the audit log shows no use of a permission.
@@ -430,7 +431,8 @@ type ListFindingsRequest struct {
 	FindingType FindingType `protobuf:"varint,1,opt,name=finding_type,json=findingType,proto3,enum=bascule.iam.v1.FindingType" json:"finding_type,omitempty"`
 	// ARN of the resource, principal or managed policy to analyze; empty means all in the account.
 	SubjectArn string `protobuf:"bytes,2,opt,name=subject_arn,json=subjectArn,proto3" json:"subject_arn,omitempty"`
-	// With EXTERNAL_ACCESS, also lists each custom bus that has no policy, as `NO_POLICY`.
+	// With EXTERNAL_ACCESS, also lists each custom bus that has no policy, as `NO_POLICY`. For the management account,
+	// it also lists each `OPEN_SETTING`.
 	IncludeMissingPolicies bool `protobuf:"varint,3,opt,name=include_missing_policies,json=includeMissingPolicies,proto3" json:"include_missing_policies,omitempty"`
 	// Reads from this node's local view, which may be up to 10 seconds old, without confirming it with a majority.
 	AllowStale bool `protobuf:"varint,13,opt,name=allow_stale,json=allowStale,proto3" json:"allow_stale,omitempty"`
@@ -1054,7 +1056,7 @@ var File_bascule_iam_v1_analysis_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_analysis_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/iam/v1/analysis.proto\x12\x0ebascule.iam.v1\x1a\"bascule/iam/v1/authorization.proto\x1a!bascule/iam/v1/policy_trial.proto\x1a\x1bbascule/v1/audit_view.proto\"\xe4\x01\n" +
+	"\x1dbascule/iam/v1/analysis.proto\x12\x0ebascule.iam.v1\x1a\"bascule/iam/v1/authorization.proto\x1a!bascule/iam/v1/policy_trial.proto\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\"\xe4\x01\n" +
 	"\rAccessExample\x12\x1c\n" +
 	"\tprincipal\x18\x01 \x01(\tR\tprincipal\x12*\n" +
 	"\x11role_session_name\x18\x02 \x01(\tR\x0froleSessionName\x12\x1f\n" +
@@ -1068,64 +1070,64 @@ const file_bascule_iam_v1_analysis_proto_rawDesc = "" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x14\n" +
 	"\x05place\x18\x04 \x01(\tR\x05place\x12\x18\n" +
 	"\amessage\x18\x05 \x01(\tR\amessage\x129\n" +
-	"\bexamples\x18\x06 \x03(\v2\x1d.bascule.iam.v1.AccessExampleR\bexamples\"\xc6\x01\n" +
-	"\x11ListAccessRequest\x12%\n" +
-	"\vaction_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"actionName\x12'\n" +
-	"\fresource_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vresourceArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\bexamples\x18\x06 \x03(\v2\x1d.bascule.iam.v1.AccessExampleR\bexamples\"\xde\x01\n" +
+	"\x11ListAccessRequest\x12)\n" +
+	"\vaction_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"actionName\x12+\n" +
+	"\fresource_arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vresourceArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"w\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"w\n" +
 	"\x12ListAccessResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x99\x02\n" +
-	"\x13ListFindingsRequest\x12>\n" +
-	"\ffinding_type\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.FindingTypeR\vfindingType\x12%\n" +
-	"\vsubject_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"subjectArn\x128\n" +
-	"\x18include_missing_policies\x18\x03 \x01(\bR\x16includeMissingPolicies\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xb9\x02\n" +
+	"\x13ListFindingsRequest\x12D\n" +
+	"\ffinding_type\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.FindingTypeB\x04\xf8\xc1\x18\x01R\vfindingType\x12)\n" +
+	"\vsubject_arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"subjectArn\x12>\n" +
+	"\x18include_missing_policies\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x16includeMissingPolicies\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"y\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"y\n" +
 	"\x14ListFindingsResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xbb\x01\n" +
-	"\x17ListUnusedAccessRequest\x12)\n" +
-	"\rprincipal_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\fprincipalArn\x12\x12\n" +
-	"\x04days\x18\x02 \x01(\rR\x04days\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xd5\x01\n" +
+	"\x17ListUnusedAccessRequest\x12-\n" +
+	"\rprincipal_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\fprincipalArn\x12\x18\n" +
+	"\x04days\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\x04days\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"}\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"}\n" +
 	"\x18ListUnusedAccessResponse\x129\n" +
 	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xfb\x01\n" +
-	"\x12CheckPolicyRequest\x12 \n" +
-	"\bdocument\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bdocument\x12\x18\n" +
-	"\x04kind\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04kind\x12%\n" +
-	"\vsubject_arn\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"subjectArn\x121\n" +
-	"\x11previous_document\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x10previousDocument\x12.\n" +
-	"\x13compare_with_stored\x18\x05 \x01(\bR\x11compareWithStored\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x97\x02\n" +
+	"\x12CheckPolicyRequest\x12$\n" +
+	"\bdocument\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bdocument\x12\x1c\n" +
+	"\x04kind\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04kind\x12)\n" +
+	"\vsubject_arn\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"subjectArn\x125\n" +
+	"\x11previous_document\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x10previousDocument\x124\n" +
+	"\x13compare_with_stored\x18\x05 \x01(\bB\x04\xf8\xc1\x18\x01R\x11compareWithStored\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"P\n" +
 	"\x13CheckPolicyResponse\x129\n" +
-	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\"A\n" +
-	"\x1eDescribeAccountSettingsRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\bfindings\x18\x01 \x03(\v2\x1d.bascule.iam.v1.AccessFindingR\bfindings\"G\n" +
+	"\x1eDescribeAccountSettingsRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"Q\n" +
 	"\x1fDescribeAccountSettingsResponse\x12.\n" +
-	"\x13block_public_access\x18\x01 \x01(\bR\x11blockPublicAccess\"\xb5\x01\n" +
-	"\x1cUpdateAccountSettingsRequest\x123\n" +
-	"\x13block_public_access\x18\x01 \x01(\bH\x00R\x11blockPublicAccess\x88\x01\x01\x12#\n" +
+	"\x13block_public_access\x18\x01 \x01(\bR\x11blockPublicAccess\"\xc5\x01\n" +
+	"\x1cUpdateAccountSettingsRequest\x129\n" +
+	"\x13block_public_access\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01H\x00R\x11blockPublicAccess\x88\x01\x01\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnlyB\x16\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x16\n" +
 	"\x14_block_public_access\"D\n" +
 	"\x1dUpdateAccountSettingsResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\x87\x01\n" +

@@ -491,17 +491,17 @@ var File_bascule_iam_v1_authorization_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_authorization_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/iam/v1/authorization.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\"D\n" +
-	"\fContextEntry\x12\x16\n" +
-	"\x03key\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x03key\x12\x1c\n" +
-	"\x06values\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x05R\x06values\"\xc0\x02\n" +
-	"\x1eSimulatePrincipalPolicyRequest\x120\n" +
-	"\x11policy_source_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x0fpolicySourceArn\x12'\n" +
-	"\faction_names\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\vactionNames\x12)\n" +
-	"\rresource_arns\x18\x03 \x03(\tB\x04\xf0\xc1\x18\x01R\fresourceArns\x12E\n" +
-	"\x0fcontext_entries\x18\x04 \x03(\v2\x1c.bascule.iam.v1.ContextEntryR\x0econtextEntries\x120\n" +
-	"\x11policy_input_list\x18\x05 \x03(\tB\x04\xf0\xc1\x18\x01R\x0fpolicyInputList\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\"bascule/iam/v1/authorization.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\"L\n" +
+	"\fContextEntry\x12\x1a\n" +
+	"\x03key\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x03key\x12 \n" +
+	"\x06values\x18\x02 \x03(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x06values\"\xdc\x02\n" +
+	"\x1eSimulatePrincipalPolicyRequest\x124\n" +
+	"\x11policy_source_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0fpolicySourceArn\x12+\n" +
+	"\faction_names\x18\x02 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vactionNames\x12-\n" +
+	"\rresource_arns\x18\x03 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\fresourceArns\x12K\n" +
+	"\x0fcontext_entries\x18\x04 \x03(\v2\x1c.bascule.iam.v1.ContextEntryB\x04\xf8\xc1\x18\x01R\x0econtextEntries\x124\n" +
+	"\x11policy_input_list\x18\x05 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0fpolicyInputList\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xda\x01\n" +
 	"\x13ConsideredStatement\x12\x14\n" +
 	"\x05layer\x18\x01 \x01(\tR\x05layer\x12\x19\n" +

@@ -2688,6 +2688,8 @@ func (x *AttachControlPolicyRequest) GetValidateOnly() bool {
 // The control policy is attached.
 type AttachControlPolicyResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
+	// NOT_APPLIED if the target is or contains the management account, which no control policy limits.
+	Warnings []*v1.Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	// Control index of the change. For a dry run, the index of the view that was checked.
 	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2722,6 +2724,13 @@ func (x *AttachControlPolicyResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use AttachControlPolicyResponse.ProtoReflect.Descriptor instead.
 func (*AttachControlPolicyResponse) Descriptor() ([]byte, []int) {
 	return file_bascule_iam_v1_organizations_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *AttachControlPolicyResponse) GetWarnings() []*v1.Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 func (x *AttachControlPolicyResponse) GetControlIndex() uint64 {
@@ -2855,7 +2864,7 @@ var File_bascule_iam_v1_organizations_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_organizations_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/iam/v1/organizations.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n" +
+	"\"bascule/iam/v1/organizations.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x18bascule/v1/warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe5\x02\n" +
 	"\fOrganization\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12\x17\n" +
@@ -2903,168 +2912,169 @@ const file_bascule_iam_v1_organizations_proto_rawDesc = "" +
 	"\ashipped\x18\a \x01(\bR\ashipped\x12?\n" +
 	"\rcreation_time\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\fcreationTime\x12H\n" +
 	"\x12last_modified_time\x18\t \x01(\v2\x1a.google.protobuf.TimestampR\x10lastModifiedTime\x12\x18\n" +
-	"\acontent\x18\x05 \x01(\tR\acontent\">\n" +
-	"\x1bDescribeOrganizationRequest\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"\acontent\x18\x05 \x01(\tR\acontent\"D\n" +
+	"\x1bDescribeOrganizationRequest\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"`\n" +
 	"\x1cDescribeOrganizationResponse\x12@\n" +
-	"\forganization\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OrganizationR\forganization\"\xa8\x01\n" +
-	"\x1fCreateOrganizationalUnitRequest\x12!\n" +
-	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x18\n" +
-	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\forganization\x18\x01 \x01(\v2\x1c.bascule.iam.v1.OrganizationR\forganization\"\xba\x01\n" +
+	"\x1fCreateOrganizationalUnitRequest\x12%\n" +
+	"\tparent_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bparentId\x12\x1c\n" +
+	"\x04name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9c\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x9c\x01\n" +
 	" CreateOrganizationalUnitResponse\x12S\n" +
 	"\x13organizational_unit\x18\x01 \x01(\v2\".bascule.iam.v1.OrganizationalUnitR\x12organizationalUnit\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc1\x01\n" +
-	"\x1fUpdateOrganizationalUnitRequest\x12:\n" +
-	"\x16organizational_unit_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x14organizationalUnitId\x12\x18\n" +
-	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xd3\x01\n" +
+	"\x1fUpdateOrganizationalUnitRequest\x12>\n" +
+	"\x16organizational_unit_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x14organizationalUnitId\x12\x1c\n" +
+	"\x04name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\x9c\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x9c\x01\n" +
 	" UpdateOrganizationalUnitResponse\x12S\n" +
 	"\x13organizational_unit\x18\x01 \x01(\v2\".bascule.iam.v1.OrganizationalUnitR\x12organizationalUnit\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa7\x01\n" +
-	"\x1fDeleteOrganizationalUnitRequest\x12:\n" +
-	"\x16organizational_unit_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\x14organizationalUnitId\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb5\x01\n" +
+	"\x1fDeleteOrganizationalUnitRequest\x12>\n" +
+	"\x16organizational_unit_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x14organizationalUnitId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"G\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"G\n" +
 	" DeleteOrganizationalUnitResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa6\x01\n" +
-	"\x1eListOrganizationalUnitsRequest\x12!\n" +
-	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xba\x01\n" +
+	"\x1eListOrganizationalUnitsRequest\x12%\n" +
+	"\tparent_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bparentId\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xa0\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xa0\x01\n" +
 	"\x1fListOrganizationalUnitsResponse\x12U\n" +
 	"\x14organizational_units\x18\x01 \x03(\v2\".bascule.iam.v1.OrganizationalUnitR\x13organizationalUnits\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xf4\x01\n" +
-	"\x14CreateAccountRequest\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x8e\x02\n" +
+	"\x14CreateAccountRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12'\n" +
-	"\faccount_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\vaccountName\x12!\n" +
-	"\tparent_id\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12!\n" +
-	"\trole_name\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\broleName\x12#\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12+\n" +
+	"\faccount_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vaccountName\x12%\n" +
+	"\tparent_id\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bparentId\x12%\n" +
+	"\trole_name\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\broleName\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"o\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"o\n" +
 	"\x15CreateAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"^\n" +
-	"\x16DescribeAccountRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"h\n" +
+	"\x16DescribeAccountRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"L\n" +
 	"\x17DescribeAccountResponse\x121\n" +
-	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\"\x9b\x01\n" +
-	"\x13ListAccountsRequest\x12!\n" +
-	"\tparent_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\"\xaf\x01\n" +
+	"\x13ListAccountsRequest\x12%\n" +
+	"\tparent_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bparentId\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"s\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"s\n" +
 	"\x14ListAccountsResponse\x123\n" +
 	"\baccounts\x18\x01 \x03(\v2\x17.bascule.iam.v1.AccountR\baccounts\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xa6\x01\n" +
-	"\x12MoveAccountRequest\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xb8\x01\n" +
+	"\x12MoveAccountRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12!\n" +
-	"\tparent_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\bparentId\x12#\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12%\n" +
+	"\tparent_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bparentId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"m\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"m\n" +
 	"\x13MoveAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x84\x01\n" +
-	"\x13CloseAccountRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x92\x01\n" +
+	"\x13CloseAccountRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12#\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"n\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"n\n" +
 	"\x14CloseAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x85\x01\n" +
-	"\x14ReopenAccountRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x93\x01\n" +
+	"\x14ReopenAccountRequest\x12'\n" +
 	"\n" +
-	"account_id\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\taccountId\x12#\n" +
+	"account_id\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\taccountId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"o\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"o\n" +
 	"\x15ReopenAccountResponse\x121\n" +
 	"\aaccount\x18\x01 \x01(\v2\x17.bascule.iam.v1.AccountR\aaccount\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xff\x01\n" +
-	"\x1aCreateControlPolicyRequest\x125\n" +
-	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeR\x04type\x12\x18\n" +
-	"\x04name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04name\x12&\n" +
-	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12\x1e\n" +
-	"\acontent\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\acontent\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x9b\x02\n" +
+	"\x1aCreateControlPolicyRequest\x12;\n" +
+	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeB\x04\xf8\xc1\x18\x01R\x04type\x12\x1c\n" +
+	"\x04name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
+	"\vdescription\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12\"\n" +
+	"\acontent\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\acontent\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb0\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xb0\x01\n" +
 	"\x1bCreateControlPolicyResponse\x125\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xab\x01\n" +
-	"\x1aUpdateControlPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xbd\x01\n" +
+	"\x1aUpdateControlPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1e\n" +
-	"\acontent\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\acontent\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12\"\n" +
+	"\acontent\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\acontent\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xb0\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xb0\x01\n" +
 	"\x1bUpdateControlPolicyResponse\x125\n" +
 	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"d\n" +
-	"\x1cDescribeControlPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"n\n" +
+	"\x1cDescribeControlPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"V\n" +
 	"\x1dDescribeControlPolicyResponse\x125\n" +
-	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\"\xb6\x01\n" +
-	"\x1aListControlPoliciesRequest\x125\n" +
-	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeR\x04type\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x06policy\x18\x01 \x01(\v2\x1d.bascule.iam.v1.ControlPolicyR\x06policy\"\xcc\x01\n" +
+	"\x1aListControlPoliciesRequest\x12;\n" +
+	"\x04type\x18\x01 \x01(\x0e2!.bascule.iam.v1.ControlPolicyTypeB\x04\xf8\xc1\x18\x01R\x04type\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\x80\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x80\x01\n" +
 	"\x1bListControlPoliciesResponse\x129\n" +
 	"\bpolicies\x18\x01 \x03(\v2\x1d.bascule.iam.v1.ControlPolicyR\bpolicies\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x8b\x01\n" +
-	"\x1aDeleteControlPolicyRequest\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x99\x01\n" +
+	"\x1aDeleteControlPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"B\n" +
 	"\x1bDeleteControlPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xae\x01\n" +
-	"\x1aAttachControlPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc0\x01\n" +
+	"\x1aAttachControlPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12!\n" +
-	"\ttarget_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12%\n" +
+	"\ttarget_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\btargetId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
-	"\x1bAttachControlPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xae\x01\n" +
-	"\x1aDetachControlPolicyRequest\x12#\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"y\n" +
+	"\x1bAttachControlPolicyResponse\x125\n" +
+	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc0\x01\n" +
+	"\x1aDetachControlPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12!\n" +
-	"\ttarget_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\btargetId\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12%\n" +
+	"\ttarget_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\btargetId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"B\n" +
 	"\x1bDetachControlPolicyResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*a\n" +
 	"\fAccountState\x12\x1d\n" +
@@ -3154,6 +3164,7 @@ var file_bascule_iam_v1_organizations_proto_goTypes = []any{
 	(*DetachControlPolicyResponse)(nil),      // 41: bascule.iam.v1.DetachControlPolicyResponse
 	(*timestamppb.Timestamp)(nil),            // 42: google.protobuf.Timestamp
 	(*v1.PolicyWarning)(nil),                 // 43: bascule.v1.PolicyWarning
+	(*v1.Warning)(nil),                       // 44: bascule.v1.Warning
 }
 var file_bascule_iam_v1_organizations_proto_depIdxs = []int32{
 	42, // 0: bascule.iam.v1.Organization.creation_time:type_name -> google.protobuf.Timestamp
@@ -3183,47 +3194,48 @@ var file_bascule_iam_v1_organizations_proto_depIdxs = []int32{
 	5,  // 24: bascule.iam.v1.DescribeControlPolicyResponse.policy:type_name -> bascule.iam.v1.ControlPolicy
 	1,  // 25: bascule.iam.v1.ListControlPoliciesRequest.type:type_name -> bascule.iam.v1.ControlPolicyType
 	5,  // 26: bascule.iam.v1.ListControlPoliciesResponse.policies:type_name -> bascule.iam.v1.ControlPolicy
-	6,  // 27: bascule.iam.v1.Organizations.DescribeOrganization:input_type -> bascule.iam.v1.DescribeOrganizationRequest
-	8,  // 28: bascule.iam.v1.Organizations.CreateOrganizationalUnit:input_type -> bascule.iam.v1.CreateOrganizationalUnitRequest
-	10, // 29: bascule.iam.v1.Organizations.UpdateOrganizationalUnit:input_type -> bascule.iam.v1.UpdateOrganizationalUnitRequest
-	12, // 30: bascule.iam.v1.Organizations.DeleteOrganizationalUnit:input_type -> bascule.iam.v1.DeleteOrganizationalUnitRequest
-	14, // 31: bascule.iam.v1.Organizations.ListOrganizationalUnits:input_type -> bascule.iam.v1.ListOrganizationalUnitsRequest
-	16, // 32: bascule.iam.v1.Organizations.CreateAccount:input_type -> bascule.iam.v1.CreateAccountRequest
-	18, // 33: bascule.iam.v1.Organizations.DescribeAccount:input_type -> bascule.iam.v1.DescribeAccountRequest
-	20, // 34: bascule.iam.v1.Organizations.ListAccounts:input_type -> bascule.iam.v1.ListAccountsRequest
-	22, // 35: bascule.iam.v1.Organizations.MoveAccount:input_type -> bascule.iam.v1.MoveAccountRequest
-	24, // 36: bascule.iam.v1.Organizations.CloseAccount:input_type -> bascule.iam.v1.CloseAccountRequest
-	26, // 37: bascule.iam.v1.Organizations.ReopenAccount:input_type -> bascule.iam.v1.ReopenAccountRequest
-	28, // 38: bascule.iam.v1.Organizations.CreateControlPolicy:input_type -> bascule.iam.v1.CreateControlPolicyRequest
-	30, // 39: bascule.iam.v1.Organizations.UpdateControlPolicy:input_type -> bascule.iam.v1.UpdateControlPolicyRequest
-	32, // 40: bascule.iam.v1.Organizations.DescribeControlPolicy:input_type -> bascule.iam.v1.DescribeControlPolicyRequest
-	34, // 41: bascule.iam.v1.Organizations.ListControlPolicies:input_type -> bascule.iam.v1.ListControlPoliciesRequest
-	36, // 42: bascule.iam.v1.Organizations.DeleteControlPolicy:input_type -> bascule.iam.v1.DeleteControlPolicyRequest
-	38, // 43: bascule.iam.v1.Organizations.AttachControlPolicy:input_type -> bascule.iam.v1.AttachControlPolicyRequest
-	40, // 44: bascule.iam.v1.Organizations.DetachControlPolicy:input_type -> bascule.iam.v1.DetachControlPolicyRequest
-	7,  // 45: bascule.iam.v1.Organizations.DescribeOrganization:output_type -> bascule.iam.v1.DescribeOrganizationResponse
-	9,  // 46: bascule.iam.v1.Organizations.CreateOrganizationalUnit:output_type -> bascule.iam.v1.CreateOrganizationalUnitResponse
-	11, // 47: bascule.iam.v1.Organizations.UpdateOrganizationalUnit:output_type -> bascule.iam.v1.UpdateOrganizationalUnitResponse
-	13, // 48: bascule.iam.v1.Organizations.DeleteOrganizationalUnit:output_type -> bascule.iam.v1.DeleteOrganizationalUnitResponse
-	15, // 49: bascule.iam.v1.Organizations.ListOrganizationalUnits:output_type -> bascule.iam.v1.ListOrganizationalUnitsResponse
-	17, // 50: bascule.iam.v1.Organizations.CreateAccount:output_type -> bascule.iam.v1.CreateAccountResponse
-	19, // 51: bascule.iam.v1.Organizations.DescribeAccount:output_type -> bascule.iam.v1.DescribeAccountResponse
-	21, // 52: bascule.iam.v1.Organizations.ListAccounts:output_type -> bascule.iam.v1.ListAccountsResponse
-	23, // 53: bascule.iam.v1.Organizations.MoveAccount:output_type -> bascule.iam.v1.MoveAccountResponse
-	25, // 54: bascule.iam.v1.Organizations.CloseAccount:output_type -> bascule.iam.v1.CloseAccountResponse
-	27, // 55: bascule.iam.v1.Organizations.ReopenAccount:output_type -> bascule.iam.v1.ReopenAccountResponse
-	29, // 56: bascule.iam.v1.Organizations.CreateControlPolicy:output_type -> bascule.iam.v1.CreateControlPolicyResponse
-	31, // 57: bascule.iam.v1.Organizations.UpdateControlPolicy:output_type -> bascule.iam.v1.UpdateControlPolicyResponse
-	33, // 58: bascule.iam.v1.Organizations.DescribeControlPolicy:output_type -> bascule.iam.v1.DescribeControlPolicyResponse
-	35, // 59: bascule.iam.v1.Organizations.ListControlPolicies:output_type -> bascule.iam.v1.ListControlPoliciesResponse
-	37, // 60: bascule.iam.v1.Organizations.DeleteControlPolicy:output_type -> bascule.iam.v1.DeleteControlPolicyResponse
-	39, // 61: bascule.iam.v1.Organizations.AttachControlPolicy:output_type -> bascule.iam.v1.AttachControlPolicyResponse
-	41, // 62: bascule.iam.v1.Organizations.DetachControlPolicy:output_type -> bascule.iam.v1.DetachControlPolicyResponse
-	45, // [45:63] is the sub-list for method output_type
-	27, // [27:45] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	44, // 27: bascule.iam.v1.AttachControlPolicyResponse.warnings:type_name -> bascule.v1.Warning
+	6,  // 28: bascule.iam.v1.Organizations.DescribeOrganization:input_type -> bascule.iam.v1.DescribeOrganizationRequest
+	8,  // 29: bascule.iam.v1.Organizations.CreateOrganizationalUnit:input_type -> bascule.iam.v1.CreateOrganizationalUnitRequest
+	10, // 30: bascule.iam.v1.Organizations.UpdateOrganizationalUnit:input_type -> bascule.iam.v1.UpdateOrganizationalUnitRequest
+	12, // 31: bascule.iam.v1.Organizations.DeleteOrganizationalUnit:input_type -> bascule.iam.v1.DeleteOrganizationalUnitRequest
+	14, // 32: bascule.iam.v1.Organizations.ListOrganizationalUnits:input_type -> bascule.iam.v1.ListOrganizationalUnitsRequest
+	16, // 33: bascule.iam.v1.Organizations.CreateAccount:input_type -> bascule.iam.v1.CreateAccountRequest
+	18, // 34: bascule.iam.v1.Organizations.DescribeAccount:input_type -> bascule.iam.v1.DescribeAccountRequest
+	20, // 35: bascule.iam.v1.Organizations.ListAccounts:input_type -> bascule.iam.v1.ListAccountsRequest
+	22, // 36: bascule.iam.v1.Organizations.MoveAccount:input_type -> bascule.iam.v1.MoveAccountRequest
+	24, // 37: bascule.iam.v1.Organizations.CloseAccount:input_type -> bascule.iam.v1.CloseAccountRequest
+	26, // 38: bascule.iam.v1.Organizations.ReopenAccount:input_type -> bascule.iam.v1.ReopenAccountRequest
+	28, // 39: bascule.iam.v1.Organizations.CreateControlPolicy:input_type -> bascule.iam.v1.CreateControlPolicyRequest
+	30, // 40: bascule.iam.v1.Organizations.UpdateControlPolicy:input_type -> bascule.iam.v1.UpdateControlPolicyRequest
+	32, // 41: bascule.iam.v1.Organizations.DescribeControlPolicy:input_type -> bascule.iam.v1.DescribeControlPolicyRequest
+	34, // 42: bascule.iam.v1.Organizations.ListControlPolicies:input_type -> bascule.iam.v1.ListControlPoliciesRequest
+	36, // 43: bascule.iam.v1.Organizations.DeleteControlPolicy:input_type -> bascule.iam.v1.DeleteControlPolicyRequest
+	38, // 44: bascule.iam.v1.Organizations.AttachControlPolicy:input_type -> bascule.iam.v1.AttachControlPolicyRequest
+	40, // 45: bascule.iam.v1.Organizations.DetachControlPolicy:input_type -> bascule.iam.v1.DetachControlPolicyRequest
+	7,  // 46: bascule.iam.v1.Organizations.DescribeOrganization:output_type -> bascule.iam.v1.DescribeOrganizationResponse
+	9,  // 47: bascule.iam.v1.Organizations.CreateOrganizationalUnit:output_type -> bascule.iam.v1.CreateOrganizationalUnitResponse
+	11, // 48: bascule.iam.v1.Organizations.UpdateOrganizationalUnit:output_type -> bascule.iam.v1.UpdateOrganizationalUnitResponse
+	13, // 49: bascule.iam.v1.Organizations.DeleteOrganizationalUnit:output_type -> bascule.iam.v1.DeleteOrganizationalUnitResponse
+	15, // 50: bascule.iam.v1.Organizations.ListOrganizationalUnits:output_type -> bascule.iam.v1.ListOrganizationalUnitsResponse
+	17, // 51: bascule.iam.v1.Organizations.CreateAccount:output_type -> bascule.iam.v1.CreateAccountResponse
+	19, // 52: bascule.iam.v1.Organizations.DescribeAccount:output_type -> bascule.iam.v1.DescribeAccountResponse
+	21, // 53: bascule.iam.v1.Organizations.ListAccounts:output_type -> bascule.iam.v1.ListAccountsResponse
+	23, // 54: bascule.iam.v1.Organizations.MoveAccount:output_type -> bascule.iam.v1.MoveAccountResponse
+	25, // 55: bascule.iam.v1.Organizations.CloseAccount:output_type -> bascule.iam.v1.CloseAccountResponse
+	27, // 56: bascule.iam.v1.Organizations.ReopenAccount:output_type -> bascule.iam.v1.ReopenAccountResponse
+	29, // 57: bascule.iam.v1.Organizations.CreateControlPolicy:output_type -> bascule.iam.v1.CreateControlPolicyResponse
+	31, // 58: bascule.iam.v1.Organizations.UpdateControlPolicy:output_type -> bascule.iam.v1.UpdateControlPolicyResponse
+	33, // 59: bascule.iam.v1.Organizations.DescribeControlPolicy:output_type -> bascule.iam.v1.DescribeControlPolicyResponse
+	35, // 60: bascule.iam.v1.Organizations.ListControlPolicies:output_type -> bascule.iam.v1.ListControlPoliciesResponse
+	37, // 61: bascule.iam.v1.Organizations.DeleteControlPolicy:output_type -> bascule.iam.v1.DeleteControlPolicyResponse
+	39, // 62: bascule.iam.v1.Organizations.AttachControlPolicy:output_type -> bascule.iam.v1.AttachControlPolicyResponse
+	41, // 63: bascule.iam.v1.Organizations.DetachControlPolicy:output_type -> bascule.iam.v1.DetachControlPolicyResponse
+	46, // [46:64] is the sub-list for method output_type
+	28, // [28:46] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_bascule_iam_v1_organizations_proto_init() }

@@ -1444,7 +1444,7 @@ var File_bascule_iam_v1_policies_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_policies_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/iam/v1/policies.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15bascule/v1/json.proto\"\xb9\x01\n" +
+	"\x1dbascule/iam/v1/policies.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x15bascule/v1/json.proto\"\xb9\x01\n" +
 	"\rPolicyVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\tR\tversionId\x12,\n" +
@@ -1469,100 +1469,100 @@ const file_bascule_iam_v1_policies_proto_rawDesc = "" +
 	"\x04tags\x18\x14 \x03(\v2 .bascule.iam.v1.Policy.TagsEntryB\b\xd8\xc1\x18\x01\xe8\xc1\x18\x01R\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xfd\x02\n" +
-	"\x13CreatePolicyRequest\x12%\n" +
-	"\vpolicy_name\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"policyName\x12\x18\n" +
-	"\x04path\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x04path\x12&\n" +
-	"\vdescription\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\vdescription\x12-\n" +
-	"\x0fpolicy_document\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x0epolicyDocument\x12#\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x9b\x03\n" +
+	"\x13CreatePolicyRequest\x12)\n" +
+	"\vpolicy_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"policyName\x12\x1c\n" +
+	"\x04path\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04path\x12*\n" +
+	"\vdescription\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x121\n" +
+	"\x0fpolicy_document\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0epolicyDocument\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x12K\n" +
-	"\x04tags\x18\x14 \x03(\v2-.bascule.iam.v1.CreatePolicyRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x12O\n" +
+	"\x04tags\x18\x14 \x03(\v2-.bascule.iam.v1.CreatePolicyRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x01\n" +
 	"\x14CreatePolicyResponse\x12.\n" +
 	"\x06policy\x18\x01 \x01(\v2\x16.bascule.iam.v1.PolicyR\x06policy\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"X\n" +
-	"\x10GetPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"b\n" +
+	"\x10GetPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"C\n" +
 	"\x11GetPolicyResponse\x12.\n" +
-	"\x06policy\x18\x01 \x01(\v2\x16.bascule.iam.v1.PolicyR\x06policy\"\xab\x01\n" +
-	"\x13ListPoliciesRequest\x121\n" +
-	"\x05scope\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.PolicyScopeR\x05scope\x12\x1f\n" +
-	"\vallow_stale\x18\r \x01(\bR\n" +
-	"allowStale\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"\x06policy\x18\x01 \x01(\v2\x16.bascule.iam.v1.PolicyR\x06policy\"\xc1\x01\n" +
+	"\x13ListPoliciesRequest\x127\n" +
+	"\x05scope\x18\x01 \x01(\x0e2\x1b.bascule.iam.v1.PolicyScopeB\x04\xf8\xc1\x18\x01R\x05scope\x12%\n" +
+	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
+	"allowStale\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"r\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"r\n" +
 	"\x14ListPoliciesResponse\x122\n" +
 	"\bpolicies\x18\x01 \x03(\v2\x16.bascule.iam.v1.PolicyR\bpolicies\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x84\x01\n" +
-	"\x13DeletePolicyRequest\x12#\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\x92\x01\n" +
+	"\x13DeletePolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\";\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\";\n" +
 	"\x14DeletePolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xe0\x01\n" +
-	"\x1aCreatePolicyVersionRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf8\x01\n" +
+	"\x1aCreatePolicyVersionRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12-\n" +
-	"\x0fpolicy_document\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0epolicyDocument\x12$\n" +
-	"\x0eset_as_default\x18\x03 \x01(\bR\fsetAsDefault\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x121\n" +
+	"\x0fpolicy_document\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0epolicyDocument\x12*\n" +
+	"\x0eset_as_default\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\fsetAsDefault\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"\xbf\x01\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xbf\x01\n" +
 	"\x1bCreatePolicyVersionResponse\x12D\n" +
 	"\x0epolicy_version\x18\x01 \x01(\v2\x1d.bascule.iam.v1.PolicyVersionR\rpolicyVersion\x125\n" +
 	"\bwarnings\x18\x0e \x03(\v2\x19.bascule.v1.PolicyWarningR\bwarnings\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb0\x01\n" +
-	"\x1aDeletePolicyVersionRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc2\x01\n" +
+	"\x1aDeletePolicyVersionRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12'\n" +
 	"\n" +
-	"version_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tversionId\x12#\n" +
+	"version_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tversionId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"B\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"B\n" +
 	"\x1bDeletePolicyVersionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb4\x01\n" +
-	"\x1eSetDefaultPolicyVersionRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xc6\x01\n" +
+	"\x1eSetDefaultPolicyVersionRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12'\n" +
 	"\n" +
-	"version_id\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\tversionId\x12#\n" +
+	"version_id\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tversionId\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\"F\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"F\n" +
 	"\x1fSetDefaultPolicyVersionResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x84\x02\n" +
-	"\x10TagPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x96\x02\n" +
+	"\x10TagPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12H\n" +
-	"\x04tags\x18\x02 \x03(\v2*.bascule.iam.v1.TagPolicyRequest.TagsEntryB\b\xe8\xc1\x18\x01\xf0\xc1\x18\x01R\x04tags\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12L\n" +
+	"\x04tags\x18\x02 \x03(\v2*.bascule.iam.v1.TagPolicyRequest.TagsEntryB\f\xe8\xc1\x18\x01\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\x1a7\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"8\n" +
 	"\x11TagPolicyResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xa4\x01\n" +
-	"\x12UntagPolicyRequest\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xb6\x01\n" +
+	"\x12UntagPolicyRequest\x12'\n" +
 	"\n" +
-	"policy_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\tpolicyArn\x12\x1f\n" +
-	"\btag_keys\x18\x02 \x03(\tB\x04\xf0\xc1\x18\x01R\atagKeys\x12#\n" +
+	"policy_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tpolicyArn\x12#\n" +
+	"\btag_keys\x18\x02 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\atagKeys\x12'\n" +
 	"\n" +
-	"request_id\x18\x0e \x01(\tB\x04\xf0\xc1\x18\x01R\trequestId\x12#\n" +
-	"\rvalidate_only\x18\x0f \x01(\bR\fvalidateOnly\":\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\":\n" +
 	"\x13UntagPolicyResponse\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*q\n" +
 	"\vPolicyScope\x12\x1c\n" +

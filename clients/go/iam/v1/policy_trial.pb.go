@@ -490,21 +490,21 @@ var File_bascule_iam_v1_policy_trial_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_policy_trial_proto_rawDesc = "" +
 	"\n" +
-	"!bascule/iam/v1/policy_trial.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xd5\x02\n" +
-	"\x10TryPolicyRequest\x12 \n" +
-	"\bdocument\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\bdocument\x12%\n" +
-	"\vsubject_arn\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"subjectArn\x12%\n" +
-	"\vpolicy_name\x18\x03 \x01(\tB\x04\xf0\xc1\x18\x01R\n" +
-	"policyName\x12\x1d\n" +
+	"!bascule/iam/v1/policy_trial.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xfd\x02\n" +
+	"\x10TryPolicyRequest\x12$\n" +
+	"\bdocument\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bdocument\x12)\n" +
+	"\vsubject_arn\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"subjectArn\x12)\n" +
+	"\vpolicy_name\x18\x03 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
+	"policyName\x12#\n" +
 	"\n" +
-	"data_calls\x18\x04 \x01(\bR\tdataCalls\x129\n" +
+	"data_calls\x18\x04 \x01(\bB\x04\xf8\xc1\x18\x01R\tdataCalls\x12?\n" +
 	"\n" +
-	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\tstartTime\x125\n" +
-	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\aendTime\x12\x1b\n" +
-	"\tpage_size\x18\x0e \x01(\rR\bpageSize\x12#\n" +
+	"start_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\tstartTime\x12;\n" +
+	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12!\n" +
+	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\x04\xf0\xc1\x18\x05R\tpageToken\"\xa8\x03\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xa8\x03\n" +
 	"\x11TryPolicyResponse\x12!\n" +
 	"\frecord_count\x18\x01 \x01(\x04R\vrecordCount\x12\x1d\n" +
 	"\n" +

@@ -353,16 +353,16 @@ var File_bascule_iam_v1_sessions_proto protoreflect.FileDescriptor
 
 const file_bascule_iam_v1_sessions_proto_rawDesc = "" +
 	"\n" +
-	"\x1dbascule/iam/v1/sessions.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x03\n" +
-	"\x11AssumeRoleRequest\x12\x1f\n" +
-	"\brole_arn\x18\x01 \x01(\tB\x04\xf0\xc1\x18\x01R\aroleArn\x120\n" +
-	"\x11role_session_name\x18\x02 \x01(\tB\x04\xf0\xc1\x18\x01R\x0froleSessionName\x12)\n" +
-	"\x10duration_seconds\x18\x03 \x01(\rR\x0fdurationSeconds\x12\x1c\n" +
-	"\x06policy\x18\x04 \x01(\tB\x04\xf0\xc1\x18\x01R\x06policy\x12%\n" +
-	"\vexternal_id\x18\x05 \x01(\tB\x04\xf0\xc1\x18\x05R\n" +
-	"externalId\x12-\n" +
-	"\x0fsource_identity\x18\x06 \x01(\tB\x04\xf0\xc1\x18\x01R\x0esourceIdentity\x12E\n" +
-	"\x04tags\x18\a \x03(\v2+.bascule.iam.v1.AssumeRoleRequest.TagsEntryB\x04\xf0\xc1\x18\x01R\x04tags\x1a7\n" +
+	"\x1dbascule/iam/v1/sessions.proto\x12\x0ebascule.iam.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xa3\x03\n" +
+	"\x11AssumeRoleRequest\x12#\n" +
+	"\brole_arn\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\aroleArn\x124\n" +
+	"\x11role_session_name\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0froleSessionName\x12/\n" +
+	"\x10duration_seconds\x18\x03 \x01(\rB\x04\xf8\xc1\x18\x01R\x0fdurationSeconds\x12 \n" +
+	"\x06policy\x18\x04 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06policy\x12)\n" +
+	"\vexternal_id\x18\x05 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\n" +
+	"externalId\x121\n" +
+	"\x0fsource_identity\x18\x06 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0esourceIdentity\x12I\n" +
+	"\x04tags\x18\a \x03(\v2+.bascule.iam.v1.AssumeRoleRequest.TagsEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x1a7\n" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc1\x02\n" +

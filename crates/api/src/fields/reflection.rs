@@ -64,6 +64,26 @@ impl Fields {
         }
     }
 
+    /// Whether the field is set here, to another value than it has in `old`.
+    #[must_use]
+    pub fn changes(&self, old: &Self, name: &str) -> bool {
+        self.get(name).is_some_and(|new| old.value_or_zero(name) != Some(new))
+    }
+
+    /// Like [`Fields::changes`], but not if a limit rises, a limit becomes 0 for none, or a flag is turned off.
+    #[must_use]
+    pub fn tightens(&self, old: &Self, name: &str) -> bool {
+        let number = |value: Option<Value>| value.and_then(|it| it.as_u64().or(it.as_u32().map(u64::from)));
+        match (number(self.get(name)), number(old.value_or_zero(name))) {
+            (Some(new), Some(old)) => new != 0 && (old == 0 || new < old),
+            _ => self.changes(old, name) && self.get(name) != Some(Value::Bool(false)),
+        }
+    }
+
+    fn value_or_zero(&self, name: &str) -> Option<Value> {
+        Some(self.0.as_ref()?.get_field(&self.field(name)?).into_owned())
+    }
+
     /// Makes a write request idempotent, and a dry run if `validate_only`.
     pub fn set_write_options(&mut self, request_id: String, validate_only: bool) {
         self.set_text("request_id", request_id);

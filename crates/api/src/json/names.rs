@@ -10,6 +10,7 @@ use prost_reflect::{
 
 use crate::limits::JSON_FLATTEN_MAX_DEPTH;
 use crate::v1::AuditView;
+use crate::v1::Effect;
 
 /// The descriptors of the public API without their comments, which would only slow down decoding.
 const DESCRIPTORS: &[u8] = tonic::include_file_descriptor_set!("without_comments");
@@ -160,6 +161,15 @@ pub fn audit_view(field: &FieldDescriptor) -> AuditView {
         LazyLock::new(|| JSON_NAMES.pool.get_extension_by_name("bascule.v1.audit"));
     let number = OPTION.as_ref().and_then(|option| field.options().get_extension(option).as_enum_number());
     number.and_then(|number| AuditView::try_from(number).ok()).unwrap_or_default()
+}
+
+/// Returns what a field of a request can do to events.
+#[must_use]
+pub fn effect(field: &FieldDescriptor) -> Effect {
+    static OPTION: LazyLock<Option<ExtensionDescriptor>> =
+        LazyLock::new(|| JSON_NAMES.pool.get_extension_by_name("bascule.v1.effect"));
+    let number = OPTION.as_ref().and_then(|option| field.options().get_extension(option).as_enum_number());
+    number.and_then(|number| Effect::try_from(number).ok()).unwrap_or_default()
 }
 
 /// The options of `json.proto`.

@@ -18,11 +18,12 @@ use bascule_view::stored_fields::compile_policy;
 use super::{AccountAnalysis, resource_ref};
 use crate::target_authz::{PUT_EVENTS, USE_CONNECTION};
 use crate::{
-    AuthzRequest, CREATOR, Caller, CallerKind, OrgPosition, ResourceRef, cross_account, is_trust_action, key_use,
-    with_request,
+    AuthzRequest, CREATOR, Caller, CallerKind, OrgPosition, Requirement, ResourceRef, cross_account, is_trust_action,
+    key_use, with_request,
 };
 
 const BUS_INVOCATION: &str = "events:eventBusInvocation";
+const NEEDS_OTHERS: &str = "without this permission, the call may need others that its audit record does not list";
 /// These actions set no tags.
 const DATA_ACTIONS: [&str; 5] =
     [PUT_EVENTS, "sqs:SendMessage", "sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:ChangeMessageVisibility"];
@@ -70,6 +71,8 @@ pub struct RecordedPermission<'a> {
     pub owner: AccountId,
     /// Whether it was granted.
     pub was_allowed: bool,
+    /// What the call asked of it. `None` if its answer decided which other permissions the call needed.
+    pub requirement: Option<Requirement>,
 }
 
 /// What a draft changes about one permission, from least to most important. Texts are reasons.
@@ -131,9 +134,27 @@ impl PolicyTrial {
             Ok(caller) if is_managed && !caller.identity.iter().chain(&caller.boundary).any(is_draft) => {
                 Change::Unrelated
             }
-            Ok(caller) => self.compare(&caller, &question, call, permission.was_allowed),
+            Ok(caller) => match (self.compare(&caller, &question, call, permission), permission.requirement) {
+                (Change::Denied(_), None) => Change::Undecided(NEEDS_OTHERS.to_owned()),
+                (Change::Denied(_), Some(Requirement::NoCallerDeny)) if matches!(self.place, Place::Resource(_)) => {
+                    Change::Undecided("the Deny counts here only if it does not also deny strangers".to_owned())
+                }
+                (change, _) => change,
+            },
             Err(_) if is_managed => Change::Unrelated,
             Err(why) => Change::Undecided(why.to_owned()),
+        }
+    }
+
+    /// Decides a check of which the record has only the action, or not even that.
+    #[must_use]
+    pub fn change_of_unrecorded(&self, action: Option<&str>) -> Change {
+        let checks = action.map_or_else(|| "further checks".to_owned(), |action| format!("checks of {action}"));
+        match self.difference.adds_deny(action) {
+            true => {
+                Change::Undecided(format!("the new Deny may apply to {checks} that the audit record does not list"))
+            }
+            false => Change::Unchanged,
         }
     }
 
@@ -194,7 +215,7 @@ impl PolicyTrial {
         caller: &Caller,
         question: &AuthzRequest<'_>,
         call: &RecordedCall<'_>,
-        was_allowed: bool,
+        permission: &RecordedPermission<'_>,
     ) -> Change {
         let (view, own) = (&*self.account.view, self.account.scope.account());
         let (is_outsider, is_elsewhere) = (caller.account != Some(own), question.owner != own);
@@ -212,28 +233,42 @@ impl PolicyTrial {
                     is_elsewhere
                 }
                 _ if is(BUS_INVOCATION) && call.is_put => false,
+                _ if is("aws:ViaAWSService") => question.action.starts_with("kms:"),
                 _ => may_come_from_request(key, question.action),
             }
         };
         let open = [cross_account::open_policy()];
         with_request(view, caller, question, |request, layers| {
-            let saved = if is_elsewhere { Layers { rcps: &[], resource: &open, ..*layers } } else { *layers };
+            let mut saved = if is_elsewhere { Layers { rcps: &[], resource: &open, ..*layers } } else { *layers };
+            // If everything is allowed, only a `Deny` can refuse.
+            let needs_allow = permission.requirement.is_none_or(|it| it == Requirement::Allow);
+            let identity = [&*caller.identity, caller.boundary.as_slice(), &builtin_policies::administrator()].concat();
+            let resource = [saved.resource, &open].concat();
+            if !needs_allow {
+                saved = Layers { identity: &identity, resource: &resource, ..Layers::default() };
+            }
             if !self.difference.may_affect(request, &saved, &is_unknown) {
                 return Change::Unchanged;
             }
             let is_allowed = match decide_partial(request, &saved, &is_unknown) {
                 PartialDecision::Allowed(_) => true,
                 PartialDecision::Denied(_) => false,
-                PartialDecision::Depends(_) => was_allowed,
+                PartialDecision::Depends(_) => permission.was_allowed,
             };
-            match self.with_draft(&saved, |layers| decide_partial(request, layers, &is_unknown)) {
+            match self.with_draft(&saved, if needs_allow { &[] } else { &open }, |layers| {
+                decide_partial(request, layers, &is_unknown)
+            }) {
+                // The other account may have been the one that refused it.
+                PartialDecision::Denied(_) if is_elsewhere && !permission.was_allowed => Change::Unchanged,
                 PartialDecision::Denied(reason) if is_allowed => Change::Denied(reason),
                 PartialDecision::Allowed(_) if !is_allowed && (is_outsider || is_elsewhere) => {
                     Change::Allowed("this account would allow it; the other account must allow it too".to_owned())
                 }
                 PartialDecision::Allowed(reason) if !is_allowed => {
                     let unless = if call.session.is_some() { ", unless a session policy denies it" } else { "" };
-                    Change::Allowed(format!("{reason}{unless}"))
+                    let later =
+                        if permission.was_allowed { "" } else { "; the checks after the refused one are not known" };
+                    Change::Allowed(format!("{reason}{unless}{later}"))
                 }
                 PartialDecision::Allowed(_) | PartialDecision::Denied(_) => Change::Unchanged,
                 PartialDecision::Depends(keys) => {
@@ -244,10 +279,11 @@ impl PolicyTrial {
         })
     }
 
-    fn with_draft<T>(&self, saved: &Layers<'_>, then: impl FnOnce(&Layers<'_>) -> T) -> T {
+    /// `kept` are the resource policies that a resource's draft does not replace.
+    fn with_draft<T>(&self, saved: &Layers<'_>, kept: &[Arc<Policy>], then: impl FnOnce(&Layers<'_>) -> T) -> T {
         let draft = &self.draft;
         if matches!(self.place, Place::Resource(_)) {
-            return then(&Layers { resource: std::slice::from_ref(draft), ..*saved });
+            return then(&Layers { resource: &[std::slice::from_ref(draft), kept].concat(), ..*saved });
         }
         let mut identity = saved.identity.to_vec();
         identity.retain(|policy| policy.name() != draft.name());
@@ -280,6 +316,8 @@ fn may_come_from_request(key: &str, action: &str) -> bool {
         }
         // These two are checked with the keys of another service's action.
         _ if [USE_CONNECTION, key_use::DECRYPT].contains(&action) => true,
+        // A read of stored payloads passes its keys on to the check of their schedule.
+        ("bascule", _) if action == "scheduler:GetSchedule" => true,
         ("events", _) => service == "events" && !is_read,
         (of_key, _) => of_key == service,
     }

@@ -344,11 +344,14 @@ pub const KEYS: &[ConfigKey] = &[
         "Private address ranges in which targets are allowed, such as `10.0.0.0/8`. If empty, only public \
          addresses are allowed. A range can be restricted, as in `10.1.0.0/16 account=111122223333 port=443`. \
          Both restrictions can be repeated, and `port=9092-9094` is a range. The account is the owner of the \
-         connection or OIDC provider.",
+         connection or OIDC provider, and `account=*` means every account. With the cluster setting \
+         `--isolate-accounts`, a range that names no account is only for the management account.",
     ),
     ConfigKey::new("delivery.allow_http", Texts, Value("")).about(
         "Private address ranges in which API destinations and OAuth servers may have `http://` URLs, in the form of \
-         `delivery.allow_private`. Events and credentials then cross the network unencrypted. Set it on every node.",
+         `delivery.allow_private`. Events and credentials then cross the network unencrypted. Set it on every node. \
+         An address that `delivery.allow_private` keeps for other accounts stays closed, unless the range here names \
+         the account.",
     ),
     ConfigKey::new("delivery.lend_aws_credentials", Texts, Value("")).about(
         "The accounts, by their 12 digits, whose connections may sign requests with this node's own AWS \

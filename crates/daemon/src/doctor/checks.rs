@@ -6,6 +6,7 @@
 
 mod archives;
 mod audit_files;
+mod cluster_settings;
 mod disk;
 mod host;
 mod node;
@@ -41,6 +42,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.push(audit_files::evaluate(&node.audit_files));
             findings.push(stored::evaluate(&node.stored));
             findings.push(archives::evaluate(&node.archive_gaps));
+            findings.push(cluster_settings::evaluate(&node.cluster_settings));
             findings.extend([seal::evaluate(&node.seal), seal::recovery_key(node.recovery_key_id.as_deref())]);
             findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
@@ -58,7 +60,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 27] = [
+const NODE_CHECKS: [Check; 28] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -73,6 +75,7 @@ const NODE_CHECKS: [Check; 27] = [
     Check::RootKey,
     Check::StoredData,
     Check::Archives,
+    Check::ClusterSettings,
     Check::Certificates,
     Check::CertificateExpiry,
     Check::CertificateRenewal,

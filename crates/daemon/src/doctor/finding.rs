@@ -71,6 +71,8 @@ pub enum Check {
     StoredData,
     /// Whether every event that an archive counts is stored.
     Archives,
+    /// Whether the cluster has the security settings of a new one.
+    ClusterSettings,
     /// Whether the API listener can load its certificates.
     Certificates,
     /// When certificates and revocation lists expire.
@@ -107,7 +109,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 35] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -126,6 +128,7 @@ impl Check {
         Self::RootKey,
         Self::StoredData,
         Self::Archives,
+        Self::ClusterSettings,
         Self::Certificates,
         Self::CertificateExpiry,
         Self::CertificateRenewal,
@@ -166,6 +169,7 @@ impl Check {
             Self::RootKey => "root_key",
             Self::StoredData => "stored_data",
             Self::Archives => "archives",
+            Self::ClusterSettings => "cluster_settings",
             Self::Certificates => "certificates",
             Self::CertificateExpiry => "certificate_expiry",
             Self::CertificateRenewal => "certificate_renewal",
@@ -215,6 +219,7 @@ impl Check {
                 "a node does not start if its databases are corrupt, mismatched, or missing acknowledged writes"
             }
             Self::Archives => "reads and replays skip archived events that are missing",
+            Self::ClusterSettings => "an upgrade does not turn on the security settings that new clusters have",
             Self::Certificates => "the API listener does not start without usable certificates",
             Self::CertificateExpiry => {
                 "once a certificate or revocation list expires, all calls that depend on it are rejected"

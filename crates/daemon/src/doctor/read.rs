@@ -6,6 +6,8 @@
 
 pub mod archives;
 pub mod audit_files;
+mod cluster_settings;
+mod control_state;
 pub mod disk;
 pub mod folder;
 pub mod host;
@@ -53,6 +55,7 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
         archive_gaps: archives::read(settings, &folder, &stored, env),
+        cluster_settings: cluster_settings::read(settings, &folder, &stored, env),
         stored,
         seal: seal.clone(),
         recovery_key_id: settings.recovery_key.map(|key| key.id()),

@@ -94,6 +94,8 @@ pub struct NodeReadings {
     pub stored: Observation<DatabaseHealth>,
     /// A description of the events that archives lack, if any.
     pub archive_gaps: Observation<Option<String>>,
+    /// The cluster's security settings that are off: the flag of each, and what is possible without it.
+    pub cluster_settings: Observation<Vec<(&'static str, &'static str)>>,
     /// Certificates.
     pub trust: TlsReadings,
     /// The other nodes.

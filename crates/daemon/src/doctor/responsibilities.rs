@@ -68,6 +68,7 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
         Checks(&[Check::KeyFiles, Check::DataFolder]),
     ),
     (Operator, "seal", "Seal the key files, and set a recovery key", Checks(&[Check::Seal, Check::RecoveryKey])),
+    (Operator, "settings", "Keep the cluster's security settings on", Checks(&[Check::ClusterSettings])),
     (Operator, "swap", "Keep keys out of swap", Checks(&[Check::Swap])),
     (
         Operator,

@@ -89,6 +89,7 @@ fn node() -> NodeReadings {
         root_key: Ok(RootKeyMatch::Yes),
         stored: Err("a basculed runs on it".to_owned()),
         archive_gaps: Ok(None),
+        cluster_settings: Ok(Vec::new()),
         trust: TlsReadings {
             external: false,
             has_provided_keys: false,

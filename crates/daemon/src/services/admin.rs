@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use bascule_api::reasons::Reason;
 use bascule_ingress::audit::Auditor;
 use bascule_pki::revoked::parse_serial;
+
 use bascule_targets::role_tokens::documents::{DISCOVERY_PATH, KEYS_PATH};
 
 use crate::disk::archive_check::NodeGaps;
@@ -64,6 +65,7 @@ fn router(admin: Admin) -> Router {
         .route("/readyz/active", get(|State(admin): State<Admin>| async move { ready(admin.readiness.check_active()) }))
         .route("/metrics", get(metrics))
         .route("/revoked/{serial}", get(revoked))
+        .route("/settings", get(settings))
         .route(DISCOVERY_PATH, get(token_issuer::serve))
         .route(KEYS_PATH, get(token_issuer::serve))
         .layer(middleware::from_fn_with_state(admin.clone(), authenticate))
@@ -94,6 +96,7 @@ async fn count(
         "/healthz" => "GetHealth",
         "/readyz" | "/readyz/active" => "GetReadiness",
         "/metrics" => "GetMetrics",
+        "/settings" => "GetClusterSettings",
         DISCOVERY_PATH | KEYS_PATH => "GetRoleTokenKeys",
         path if path.starts_with("/revoked/") => "GetRevocationStatus",
         _ => "Unknown",
@@ -127,6 +130,14 @@ async fn archives(State(admin): State<Admin>) -> Response {
         Some(text) => (StatusCode::CONFLICT, format!("{text}\n")).into_response(),
         None if gaps.is_complete => "no gaps\n".into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node has not finished its check\n").into_response(),
+    }
+}
+
+/// Lists the flags of the cluster's security settings that are off, for `basculed doctor`.
+async fn settings(State(admin): State<Admin>) -> Response {
+    match admin.readiness.view().filter(|view| view.cluster.is_some()) {
+        Some(view) => view.settings().open().map(|(flag, _)| [flag, "\n"].concat()).collect::<String>().into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response(),
     }
 }
 

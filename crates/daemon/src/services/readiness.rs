@@ -10,6 +10,7 @@ use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_targets::role_tokens::TokenIssuer;
+use bascule_view::View;
 use bascule_view::store::ViewStore;
 
 use crate::services::base::BaseServices;
@@ -83,6 +84,11 @@ impl Readiness {
     /// Returns the groups, from the end of startup until they stop.
     pub fn groups(&self) -> Option<Arc<Groups>> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.groups.upgrade()
+    }
+
+    /// Returns the current view, from the end of startup until the node stops.
+    pub fn view(&self) -> Option<Arc<View>> {
+        Some(self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.view_store.upgrade()?.current())
     }
 
     /// Returns the issuer of role tokens, if the node has one, from the end of startup until it stops.

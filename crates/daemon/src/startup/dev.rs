@@ -41,9 +41,10 @@ const CONTEXT: &str = "context.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
 const DEFAULT_REGION: &str = "us-east-1";
-const LOOPBACK: &str = "127.0.0.0/8,::1/128";
+const LOOPBACK: &str = "127.0.0.0/8 account=*,::1/128 account=*";
 /// Also the networks of containers. The metadata services of clouds lie outside these.
-const LOCAL_NETWORKS: &str = "127.0.0.0/8,::1/128,10.0.0.0/8,172.16.0.0/12,192.168.0.0/16,fd80::/9";
+const LOCAL_NETWORKS: &str = "127.0.0.0/8 account=*,::1/128 account=*,10.0.0.0/8 account=*,172.16.0.0/12 account=*,\
+                              192.168.0.0/16 account=*,fd80::/9 account=*";
 const UNPROTECTED: &str =
     "This emulator is UNPROTECTED: whoever reaches its AWS endpoint is its administrator. Use it only for tests.";
 const DEFAULT_GRPC_PORT: u16 = 6470;

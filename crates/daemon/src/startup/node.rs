@@ -290,6 +290,9 @@ fn start_view_tasks(
     let (view_store, payload_crypto) = (Arc::clone(&services.view_store), Arc::clone(&bootstrap.payload_crypto));
     let (leaders, clock) = (Arc::clone(&services.leaders), Arc::clone(&env.clock));
     payload_crypto.connect(Arc::clone(&view_store), Arc::clone(&bootstrap.key_providers.stores));
+    let views = Arc::downgrade(&view_store);
+    let is_isolated = move |account| views.upgrade().is_none_or(|views| views.current().isolates(account));
+    bootstrap.outbound.connect_settings(Box::new(is_isolated));
     let keys = KeyMaintenance {
         views: Arc::clone(&view_store),
         crypto: Arc::clone(&payload_crypto),

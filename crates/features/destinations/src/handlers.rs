@@ -23,7 +23,7 @@ fn check_plain_http(
     account: AccountId,
     (field, url): (&str, &str),
 ) -> Result<(), Refusal> {
-    match services.plain_http.check(field, url, account).map_err(errors::fault)? {
+    match services.plain_http.check(field, url, (account, view.isolates(account))).map_err(errors::fault)? {
         true => Services::require_feature(view, Feature::PlainHttp),
         false => Ok(()),
     }

@@ -26,6 +26,8 @@ const POLICY_PARAMETERS: [&str; 3] = ["policy", "assumeRolePolicyDocument", "per
 pub(crate) enum Meaning {
     /// This many calls were denied.
     Denied(u64),
+    /// This many calls were denied on another account's resources, which that account can cause.
+    DeniedElsewhere(u64),
     /// It is a finding of this type by itself.
     Change(&'static str, Severity),
 }
@@ -72,7 +74,8 @@ impl Call {
         let (meaning, account) = match text(&record["errorCode"]) {
             "" => (change(&record)?, &record["recipientAccountId"]),
             code if code == Reason::AccessDenied.name() => {
-                (Meaning::Denied(more["count"].as_u64().unwrap_or(1)), &who["accountId"])
+                let meaning = if is_denied_elsewhere(&record) { Meaning::DeniedElsewhere } else { Meaning::Denied };
+                (meaning(more["count"].as_u64().unwrap_or(1)), &who["accountId"])
             }
             _ => return None,
         };
@@ -121,6 +124,17 @@ impl Call {
         }
         self
     }
+}
+
+/// Whether the denied resources all belong to other accounts. A summary has only the account that was called.
+fn is_denied_elsewhere(record: &Value) -> bool {
+    let decisions = record["additionalEventData"]["decisions"].as_array().into_iter().flatten();
+    let denied = decisions.filter(|it| it["allowed"] == false).filter_map(|it| text(&it["resource"]).split(':').nth(4));
+    let mut owners: Vec<&str> = denied.filter(|owner| AccountId::parse(owner).is_ok()).collect();
+    if owners.is_empty() {
+        owners.extend(record["recipientAccountId"].as_str());
+    }
+    !owners.is_empty() && !owners.contains(&text(&record["userIdentity"]["accountId"]))
 }
 
 /// Classifies the record of a call that succeeded.

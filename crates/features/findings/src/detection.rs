@@ -60,7 +60,7 @@ impl Detection {
     pub(crate) fn add_call(&mut self, settings: &CreateDetectorRequest, call: Call) -> Option<Found> {
         match call.meaning {
             _ if call.time.0 <= self.record.floor_ms => None,
-            Meaning::Denied(count) => self.add_denials(settings, call, count),
+            Meaning::Denied(count) | Meaning::DeniedElsewhere(count) => self.add_denials(settings, call, count),
             Meaning::Change(..) if self.reported(call.id).is_some() => None,
             Meaning::Change(kind, severity) => {
                 self.report(call.id, call.time);
@@ -81,7 +81,11 @@ impl Detection {
     }
 
     fn add_denials(&mut self, settings: &CreateDetectorRequest, call: Call, count: u64) -> Option<Found> {
-        let key = id::hash("caller", &[call.principal.as_bytes(), call.caller_key.as_bytes()]);
+        let is_elsewhere = matches!(call.meaning, Meaning::DeniedElsewhere(_));
+        let key = id::hash(
+            if is_elsewhere { "caller elsewhere" } else { "caller" },
+            &[call.principal.as_bytes(), call.caller_key.as_bytes()],
+        );
         let (window_ms, previous) = (u64::from(settings.denial_window_seconds) * 1_000, self.reported(key));
         if previous.is_some_and(|previous| call.time <= previous.plus(QUIET_MS.min(window_ms))) {
             return None;
@@ -108,14 +112,19 @@ impl Detection {
         let name = self.name(&key, previous.map_or(self.record.floor_ms, |previous| previous.0));
         self.report(key, newest);
         let seconds = settings.denial_window_seconds;
+        // Another account can cause these, so a rule that responds to a key must not find one.
+        let (kind, severity, place, access_key_id) = match is_elsewhere {
+            true => ("RepeatedDenialsInOtherAccount", Severity::Medium, " in another account", String::new()),
+            false => ("RepeatedDenials", Severity::High, "", call.caller_key),
+        };
         let finding = Finding {
-            kind: "RepeatedDenials".to_owned(),
-            severity: Severity::High,
-            title: format!("{total} calls of {} were denied within {seconds} seconds", call.principal),
+            kind: kind.to_owned(),
+            severity,
+            title: format!("{total} calls of {} were denied{place} within {seconds} seconds", call.principal),
             // The caller chooses the resources of its calls, so a response must not act on them.
             resource: call.principal.clone(),
             principal: call.principal,
-            access_key_id: call.caller_key,
+            access_key_id,
             evidence: json!({"count": total, "windowSeconds": seconds, "calls": calls}),
             ..Finding::default()
         };

@@ -17,6 +17,9 @@ pub const OWN_EVENT: [&str; 2] = ["bascule.security", "Security Finding"];
 /// Those of an imported finding.
 pub const IMPORTED_EVENT: [&str; 2] = ["bascule.findings", OWN_EVENT[1]];
 
+/// The most resources, principals or keys that a finding lists. Security Hub's limit is the same.
+pub(crate) const OBJECTS_LIMIT_COUNT: usize = 32;
+
 /// How serious a finding is.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
@@ -43,7 +46,7 @@ pub enum Status {
     /// It does.
     #[default]
     Active,
-    /// It is resolved, suppressed, archived, a check that passed, or a sample.
+    /// It is resolved, suppressed, archived, a check that passed, a false alarm, or a sample.
     Closed,
 }
 
@@ -69,6 +72,15 @@ pub struct Finding {
     /// The access key that it is about.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub access_key_id: String,
+    /// All resources of an imported finding.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub resources: Vec<String>,
+    /// All its users and roles.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub principals: Vec<String>,
+    /// All its access keys.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub access_key_ids: Vec<String>,
     /// An object whose members depend on the type.
     pub evidence: Value,
     /// The caller that imported it.

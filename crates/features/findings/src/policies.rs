@@ -56,8 +56,10 @@ impl Analyzed {
 fn ineffective_deny(account: &AccountAnalysis, subject: &Subject<'_>) -> Option<Finding> {
     let found = account.ineffective_denies(subject, &mut Budget::default());
     let shown = found.iter().take(EVIDENCE_LIMIT_STATEMENTS);
+    // The analysis quotes the policy, which the readers of findings may not be allowed to see.
+    let message = "`bascule analyze statements` has the details";
     let shown: Vec<_> =
-        shown.map(|it| json!({"code": it.code.name(), "place": it.place, "message": it.message})).collect();
+        shown.map(|it| json!({"code": it.code.name(), "place": it.place, "message": message})).collect();
     (!found.is_empty()).then(|| Finding {
         kind: "IneffectiveDeny".to_owned(),
         severity: Severity::Medium,
@@ -74,7 +76,10 @@ fn public_access(account: &AccountAnalysis, subject: &Subject<'_>) -> Option<Fin
     let found = analysis::public_access(&document, &account.attachment(Some(arn)), &mut Budget::default())?;
     let mut evidence = json!({"message": found.message, "undecided": found.undecided});
     if let Some(example) = found.examples.first() {
-        evidence["example"] = example.to_string().into();
+        // A condition's value can be a secret, such as an external id.
+        let keys: Vec<&str> = example.keys.iter().map(|(key, _)| key.as_str()).collect();
+        evidence["example"] = format!("a caller performs {}", example.action).into();
+        evidence["conditionKeys"] = keys.into();
     }
     Some(Finding {
         kind: PUBLIC_ACCESS.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock, Weak};
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use bascule_api::iam::v1::{AccessKeyStatus, RevokeRoleSessionsRequest, UpdateAccessKeyRequest};
 use bascule_api::reasons::{Again, Reason};
@@ -18,6 +18,9 @@ use bascule_targets::code::DeadLetterCode;
 use bascule_targets::kind::{Invocation, Invoker};
 use bascule_targets::kinds::ResponseAction;
 use bascule_targets::outcome::{AttemptOutcome, EventText, Quotation};
+use bascule_view::View;
+
+use crate::finding::OBJECTS_LIMIT_COUNT;
 
 /// The invoker of response targets.
 #[derive(Default)]
@@ -42,7 +45,7 @@ impl Responder {
         };
         let event: Value = serde_json::from_slice(&invocation.event).unwrap_or_default();
         check_origin(&event, invocation.hops, &scope)?;
-        let name = object(action, &serde_json::from_slice(&invocation.payload.body).unwrap_or_default(), &scope)?;
+        let names = objects(action, &serde_json::from_slice(&invocation.payload.body).unwrap_or_default(), &scope)?;
         let stopped = || AttemptOutcome::postponed("this node's API is not running");
         let api = self.api.get().and_then(Weak::upgrade).ok_or_else(stopped)?;
         let cause = [&event["source"], &event["detail"]["type"]].map(Value::as_str);
@@ -51,32 +54,62 @@ impl Responder {
         let session = RuleSession { rule: &rule, role, name: &event_id, user_agent: &user_agent };
         // A repeated attempt must not undo what a person has decided since. A test event, which its caller can make
         // up, changes nothing.
-        let request_id = format!("{SINGLE_USE_REQUEST_PREFIX}{}", invocation.delivery);
         let validate_only = invocation.sequence.is_none();
-        let called = match action {
+        let mut failures = Vec::new();
+        for (at, name) in names.iter().enumerate() {
+            let suffix = if at == 0 { String::new() } else { format!("-{at}") };
+            let request_id = format!("{SINGLE_USE_REQUEST_PREFIX}{}{suffix}", invocation.delivery);
+            let call = Call { action, name: name.clone(), request_id, validate_only };
+            failures.extend(call.make(&api, &session, view, &scope).await.err().map(|refusal| (name, refusal)));
+        }
+        // One that can still succeed decides, so that the event is tried again.
+        failures.sort_by_key(|(_, refusal)| refusal.reason.again() == Again::Never);
+        let left_out = failures.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>().join(", ");
+        match failures.into_iter().next() {
+            None => Ok(()),
+            Some((_, refusal)) if names.len() == 1 => Err(outcome(refusal)),
+            Some((_, refusal)) => {
+                Err(outcome(Refusal { message: format!("not done for {left_out}: {}", refusal.message), ..refusal }))
+            }
+        }
+    }
+}
+
+/// The API call for one object.
+struct Call {
+    action: ResponseAction,
+    name: String,
+    request_id: String,
+    validate_only: bool,
+}
+
+impl Call {
+    async fn make(self, api: &SignedApi, session: &RuleSession<'_>, view: &View, scope: &Scope) -> Result<(), Refusal> {
+        let Self { action, name, request_id, validate_only } = self;
+        match action {
             ResponseAction::DeactivateAccessKey => {
                 let owner = view.iam.access_key(&name).filter(|(user, _)| user.account == scope.account());
-                let user_name = owner.ok_or_else(|| AttemptOutcome::missing("the access key"))?.0.name.clone();
+                let missing = || Refusal::new(Reason::ResourceNotFound, "the access key does not exist");
+                let user_name = owner.ok_or_else(missing)?.0.name.clone();
                 let status = AccessKeyStatus::Inactive.into();
                 let update =
                     UpdateAccessKeyRequest { user_name, access_key_id: name, status, request_id, validate_only };
-                api.call_for_rule(&session, update).await
+                api.call_for_rule(session, update).await
             }
             ResponseAction::RevokeRoleSessions => {
                 let revoke = RevokeRoleSessionsRequest { role_name: name, request_id, validate_only };
-                api.call_for_rule(&session, revoke).await
+                api.call_for_rule(session, revoke).await
             }
             ResponseAction::PauseWebhookSource => {
                 let paused = Some(true);
                 let pause =
                     UpdateWebhookSourceRequest { name, paused, request_id, validate_only, ..Default::default() };
-                api.call_for_rule(&session, pause).await
+                api.call_for_rule(session, pause).await
             }
             ResponseAction::DeactivateEventSource => {
-                api.call_for_rule(&session, DeactivateEventSourceRequest { name, request_id, validate_only }).await
+                api.call_for_rule(session, DeactivateEventSourceRequest { name, request_id, validate_only }).await
             }
-        };
-        called.map_err(outcome)
+        }
     }
 }
 
@@ -95,14 +128,28 @@ fn check_origin(event: &Value, hops: u32, scope: &Scope) -> Result<(), AttemptOu
     Err(AttemptOutcome::refused(DeadLetterCode::NoPermissions, message))
 }
 
-/// Returns the name or id of what to act on. `input` is the whole event, unless the target changes it.
-fn object(action: ResponseAction, input: &Value, scope: &Scope) -> Result<String, AttemptOutcome> {
-    let (field, service, kind) = match action {
+/// Returns all that a finding lists of the action's kind in this account, or else its one object.
+fn objects(action: ResponseAction, input: &Value, scope: &Scope) -> Result<Vec<String>, AttemptOutcome> {
+    let field = fields(action).0;
+    let listed = input["detail"][format!("{field}s")].as_array().filter(|_| input.get("name").is_none());
+    let each = listed.into_iter().flatten().take(OBJECTS_LIMIT_COUNT).map(|it| json!({"detail": {field: it}}));
+    let names: Vec<String> = each.filter_map(|one| object(action, &one, scope).ok()).collect();
+    if names.is_empty() { Ok(vec![object(action, input, scope)?]) } else { Ok(names) }
+}
+
+/// Returns the field of a finding that names the action's object, and the service and kind in that object's ARN.
+const fn fields(action: ResponseAction) -> (&'static str, &'static str, &'static str) {
+    match action {
         ResponseAction::DeactivateAccessKey => ("accessKeyId", "", ""),
         ResponseAction::RevokeRoleSessions => ("principal", "iam", "role"),
         ResponseAction::PauseWebhookSource => ("resource", "events", "webhook-source"),
         ResponseAction::DeactivateEventSource => ("resource", "events", "event-source"),
-    };
+    }
+}
+
+/// Returns the name or id of what to act on. `input` is the whole event, unless the target changes it.
+fn object(action: ResponseAction, input: &Value, scope: &Scope) -> Result<String, AttemptOutcome> {
+    let (field, service, kind) = fields(action);
     let refused = |message: String| AttemptOutcome::refused(DeadLetterCode::InvalidParameter, message);
     let given = input.as_str().or(input["name"].as_str());
     let text = given.or(input["detail"][field].as_str()).ok_or_else(|| {
@@ -143,7 +190,6 @@ fn outcome(refusal: Refusal) -> AttemptOutcome {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
 
     use bascule_model::name::AccountId;
 
@@ -164,6 +210,16 @@ mod tests {
             let found = check_origin(&json!({"account": account, "region": region}), hops, &scope());
             assert_eq!(found.is_ok(), expected, "{account} {region} {hops}");
         }
+    }
+
+    #[test]
+    fn a_response_acts_on_all_listed_objects_of_its_kind() {
+        let source = |name: &str| format!("arn:aws:events:us-east-1:000000000001:webhook-source/{name}");
+        let resources = [String::from("arn:aws:s3:::bucket"), source("a"), source("b")];
+        let finding = json!({"detail": {"resource": resources[0], "resources": resources, "accessKeyIds": ["K", "L"]}});
+        assert_eq!(objects(ResponseAction::PauseWebhookSource, &finding, &scope()).unwrap(), ["a", "b"]);
+        assert_eq!(objects(ResponseAction::DeactivateAccessKey, &finding, &scope()).unwrap(), ["K", "L"]);
+        assert!(objects(ResponseAction::RevokeRoleSessions, &finding, &scope()).is_err());
     }
 
     #[test]

@@ -91,7 +91,7 @@ impl Explainer {
         // All groups of an account share one bus.
         if let Some(runs) = &query.runs {
             let lanes = runs.lanes.iter().copied().collect();
-            records.retain(|record| record.is_run_of(&lanes, ""));
+            records.retain(|record| record.is_run_of(&lanes, "") && record.received_ms >= runs.since.0);
         }
         let content = match records.first() {
             Some(record) => self.text(&query.view, record).await,

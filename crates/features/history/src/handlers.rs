@@ -9,8 +9,9 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::millis;
 use bascule_api::v1::{
-    EventOutcome, ExplainEventRequest, ExplainEventResponse, SearchEventsRequest, SearchEventsResponse,
+    EventOriginKind, EventOutcome, ExplainEventRequest, ExplainEventResponse, SearchEventsRequest, SearchEventsResponse,
 };
+use bascule_authz::payload_read::Origin;
 use bascule_handlers::page::{self, Page};
 use bascule_handlers::request_fields::{self, NameOrArn};
 use bascule_ingress::limits::PAGE_LIMIT_ITEMS;
@@ -139,9 +140,6 @@ impl Handlers {
         let (permit, ExplainInput { id, place, rule }) = validated.into_parts();
         let Found { view, bus, arn, runs } = self.history_of(&permit, &place).await?;
         let scope = Services::cluster(&view)?.scope.of_account(permit.account());
-        // The first check keeps a denial out of the audit record. The second records that the event was shown.
-        let shows_content = permit.may_read_events(Operation::GetEvent, &arn)
-            && permit.authorize_reading_events(Operation::GetEvent, &arn).is_ok();
         let other_buses = view
             .buses(permit.account())
             .filter(|other| runs.is_none() && other.uid != bus.uid && !other.is_audit_bus && !other.rules.is_empty())
@@ -150,8 +148,30 @@ impl Handlers {
             .cloned()
             .collect();
         let texts = permit.text_permit(Operation::GetEvent, &arn);
-        let query = ExplainQuery { view, bus, runs, id, rule, shows_content, texts, other_buses };
-        self.services.history.explain(query).await
+        let mut query = ExplainQuery { view, bus, runs, id, rule, shows_content: false, texts, other_buses };
+        // The first check keeps a denial out of the audit record. The last records that the event was shown.
+        query.shows_content = permit.may_read_events(Operation::GetEvent, &arn)
+            && self.may_read_run(&permit, &query).await?
+            && permit.authorize_reading_events(Operation::GetEvent, &arn).is_ok();
+        let is_denied = query.runs.is_none() && permit.check_origin(Origin::Bus(query.bus.name.as_str())).is_err();
+        let mut response = self.services.history.explain(query).await?;
+        if is_denied {
+            (response.source, response.detail_type) = Default::default();
+        }
+        Ok(response)
+    }
+
+    /// False if the event is the run of a schedule that the caller is denied.
+    async fn may_read_run(&self, permit: &Authorized, query: &ExplainQuery) -> Result<bool, Refusal> {
+        let Some(Runs { group, .. }) = &query.runs else { return Ok(true) };
+        if permit.check_origin(Origin::Group(group)).is_ok() {
+            return Ok(true);
+        }
+        let arrivals = self.services.history.explain(query.clone()).await?.arrivals;
+        let origin =
+            arrivals.iter().filter_map(|it| it.origin.as_ref()).find(|it| it.kind() == EventOriginKind::Schedule);
+        let name = origin.and_then(|origin| origin.name.rsplit('/').next());
+        Ok(name.is_some_and(|name| permit.check_origin(Origin::Schedule { group, name }).is_ok()))
     }
 
     async fn search_events(&self, validated: Validated<SearchInput>) -> Result<SearchEventsResponse, Refusal> {
@@ -162,16 +182,31 @@ impl Handlers {
             Services::require_feature(&view, Feature::PatternSearch)?;
         }
         filter.runs = runs;
-        if let Some(runs) = filter.runs.as_mut().filter(|_| !schedule.is_empty()) {
-            let scope = Services::cluster(&view)?.scope.of_account(permit.account());
-            runs.schedule_arn = SCHEDULE.arn_of(&scope, &format!("{}/{schedule}", runs.group));
+        if let Some(runs) = &mut filter.runs {
+            let (group, mut origin) = (runs.group.as_str(), Origin::Group(&runs.group));
+            filter.from = filter.from.max(runs.since);
+            if !schedule.is_empty() {
+                let name = format!("{group}/{schedule}");
+                runs.schedule_arn =
+                    SCHEDULE.arn_of(&Services::cluster(&view)?.scope.of_account(permit.account()), &name);
+                filter.from =
+                    filter.from.max(view.schedule(permit.account(), &name).map_or(Millis(0), |it| it.created));
+                origin = Origin::Schedule { group, name: &schedule };
+            }
+            if pattern_applied {
+                permit.authorize_origin(origin)?;
+            }
         }
+        let is_denied = filter.runs.is_none() && permit.check_origin(Origin::Bus(bus.name.as_str())).is_err();
         let keys = &self.services.handles;
         let cursor = STANDARD_NO_PAD.decode(page.after(keys)?).map_err(|_| page::refused())?;
         let cursor = Some(cursor).filter(|cursor| !cursor.is_empty());
         let texts = permit.text_permit(Operation::GetEvent, &arn);
         let query = SearchQuery { view, bus, filter, texts, limit: page.size(), cursor };
-        let found = self.services.history.search(query).await.ok_or_else(page::refused)?;
+        let mut found = self.services.history.search(query).await.ok_or_else(page::refused)?;
+        for event in found.events.iter_mut().filter(|_| is_denied) {
+            (event.source, event.detail_type) = Default::default();
+        }
         let token = found.cursor.map(|cursor| page.token(keys, &STANDARD_NO_PAD.encode(cursor)));
         Ok(SearchEventsResponse {
             events: found.events,
@@ -194,14 +229,16 @@ impl Handlers {
             Place::Group(group) => {
                 let bus = view.bus_by_uid(schedule_bus_uid(account));
                 let lanes = bus.iter().flat_map(|bus| bus.rules.values()).flat_map(|rule| rule.targets.values());
+                let since = view.schedule_group_created(account, group);
                 let lanes = lanes.filter(|lane| view.schedule_group_of(lane) == Some(group.as_str()));
+                let lanes = lanes.filter(|lane| !view.was_left_before(lane.uid, since));
                 let lanes: Vec<u64> = lanes.map(|lane| lane.uid.0).collect();
                 let bus = bus.filter(|_| !lanes.is_empty()).ok_or_else(|| {
                     let message =
                         format!("schedule group `{group:.64}` does not exist, or has had no schedule for 15 days");
                     Refusal::new(Reason::ResourceNotFound, message)
                 })?;
-                let runs = Runs { group: group.clone(), lanes, schedule_arn: String::new() };
+                let runs = Runs { group: group.clone(), lanes, since, schedule_arn: String::new() };
                 (bus, SCHEDULE_GROUP.arn_of(&scope, group), Some(runs))
             }
         };

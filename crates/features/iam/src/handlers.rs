@@ -89,6 +89,7 @@ impl Handlers {
     async fn apply_iam_change_as(&self, permit: &Authorized, change: IamChange) -> Result<IamChangeResult, Refusal> {
         let IamChange { name, kind, content, write_options } = change;
         self.check_policy_level(&kind)?;
+        reserved_identities::check_claims(&self.services.view_store.current(), permit, &kind)?;
         let read = if permit.entry_arn(0).contains(":role/") { "iam:GetRolePolicy" } else { "iam:GetUserPolicy" };
         let shows_policies = !permit.is_denied(read);
         let changed = self.services.change(permit, write_options, content, kind).await?;
@@ -106,7 +107,7 @@ fn names_federated(trust: &str) -> bool {
         .any(|statement| ["Principal", "NotPrincipal"].iter().any(|key| statement[key].get("Federated").is_some()))
 }
 
-/// Returns the feature of the built-in policy with a name from AWS that a command attaches or sets as a boundary. Older nodes lack
+/// Returns the feature of the built-in policy that a command attaches or sets as a boundary. Older nodes lack
 /// these policies.
 fn builtin_feature(kind: &Kind) -> Option<Feature> {
     let arn = match kind {
@@ -119,6 +120,9 @@ fn builtin_feature(kind: &Kind) -> Option<Feature> {
     };
     if arn?.ends_with(":iam::aws:policy/AWSXrayWriteOnlyAccess") {
         return Some(Feature::TraceContext);
+    }
+    if arn?.ends_with(":iam::aws:policy/BasculeOperator") {
+        return Some(Feature::DenyCoversCopies);
     }
     let (_, name) = arn?.split_once(":iam::aws:policy/Amazon")?;
     if name.starts_with("EventBridgeScheduler") {

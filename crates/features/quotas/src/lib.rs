@@ -9,6 +9,7 @@ mod handlers;
 mod limits;
 mod metrics;
 mod report;
+mod subscribers;
 mod totals;
 pub mod worker;
 

@@ -15,3 +15,7 @@ pub(crate) const SHORTEST_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) const COUNTING_LIMIT: Duration = Duration::from_secs(1);
 /// Oldest minutes of full archives that a shard group reports for trimming. It reports at least two per archive.
 pub(crate) const LISTED_LIMIT_MINUTES: usize = 1_024;
+/// Rows that are read at once to find the events that wait for another account.
+pub(crate) const SUBSCRIBER_CHUNK_ROWS: usize = 32;
+/// Bytes of new rows, and again of older rows, that one measurement reads for that in a table. A row counts 1 KiB more.
+pub(crate) const SUBSCRIBER_ROUND_LIMIT_BYTES: u64 = 8 << 20;

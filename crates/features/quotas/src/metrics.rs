@@ -21,7 +21,7 @@ fn series(view: &View, usage: &Usage) -> Vec<Series> {
     for account in view.iam.accounts() {
         let own = usage.accounts.get(&account.id).cloned().unwrap_or_default();
         let labels = |quota| labels(account.id.to_string(), quota);
-        all.push((labels("StoredBytes"), own.stored_bytes(), account.quotas.stored_bytes));
+        all.push((labels("StoredBytes"), own.counted_bytes(), account.quotas.stored_bytes));
         all.push((labels("EventsPerSecond"), own.events_per_second, account.quotas.events_per_second.into()));
         all.extend(own.disk_share.map(|share| (labels("DiskShare"), own.stored_bytes(), share)));
     }

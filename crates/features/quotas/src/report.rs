@@ -12,6 +12,7 @@ use bascule_statemachine::shard::{Error, archive_read, usage};
 use bascule_view::View;
 
 use crate::limits::LISTED_LIMIT_MINUTES;
+use crate::subscribers::Moved;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Question {
@@ -55,6 +56,12 @@ pub(crate) struct AccountReport {
     pub(crate) log_groups: u64,
     #[prost(uint64, tag = "5")]
     pub(crate) tokens: u64,
+    /// The part of `buses` that waits only for other accounts.
+    #[prost(uint64, tag = "6")]
+    pub(crate) for_others: u64,
+    /// What waits for this account on the buses of others.
+    #[prost(uint64, tag = "7")]
+    pub(crate) elsewhere: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -84,6 +91,19 @@ impl GroupReport {
             archive.minutes = oldest.into_iter().map(|(minute, summary)| (minute, summary.bytes)).collect();
         }
         Ok(report)
+    }
+
+    pub(crate) fn with_moved(mut self, Moved { from, to, kept, unfinished }: Moved) -> Self {
+        for (account, bytes) in from {
+            let own = self.of(account);
+            own.for_others = bytes.min(own.buses);
+        }
+        for account in unfinished {
+            let own = self.of(account);
+            own.for_others = own.buses.saturating_sub(kept.get(&account).copied().unwrap_or_default());
+        }
+        to.into_iter().for_each(|(account, bytes)| self.of(account).elsewhere = bytes);
+        self
     }
 
     fn add(&mut self, rows: &dyn Read, view: &View, uid: Uid, bytes: u64) -> Result<(), Error> {

@@ -6,6 +6,7 @@ use bascule_model::name::AccountId;
 use bascule_model::shares::Shares;
 use bascule_model::uid::NodeId;
 use bascule_routing::quotas::{AccountUsage, ArchiveUsage, Usage};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 use bascule_view::View;
 
@@ -40,12 +41,20 @@ impl Totals {
         }
         self.0.extend(fresh);
         for group in self.0.values() {
-            for (number, AccountReport { buses, queues, archives, log_groups, tokens }) in &group.accounts {
-                let sums = of_account(&mut usage, *number).bytes.iter_mut();
+            for (number, report) in &group.accounts {
+                let AccountReport { buses, queues, archives, log_groups, tokens, for_others, elsewhere } = report;
+                let own = of_account(&mut usage, *number);
+                (own.for_others, own.elsewhere) = (own.for_others + for_others, own.elsewhere + elsewhere);
+                let sums = own.bytes.iter_mut();
                 sums.zip([buses, queues, archives, log_groups, tokens]).for_each(|(sum, bytes)| *sum += bytes);
             }
             for (uid, archive) in &mut usage.archives {
                 archive.bytes += group.archives.get(&uid.0).map_or(0, |part| part.bytes);
+            }
+        }
+        for account in view.iam.accounts().filter(|_| view.has(Feature::ReceiversOwnDeliveries)) {
+            if let bytes @ 1.. = view.definition_bytes(account.id) {
+                usage.accounts.entry(account.id).or_default().definitions = bytes;
             }
         }
         usage

@@ -1,6 +1,7 @@
 //! Measures the cluster's usage for this node, and answers the same question from the others.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
@@ -9,6 +10,7 @@ use tokio::sync::{Mutex, oneshot, watch};
 use tokio::time::{sleep, timeout};
 
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_model::time::BootMillis;
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_ports::node_queries::{NodeQueries, Topic};
 use bascule_routing::quotas::{QuotaGate, Usage};
@@ -26,6 +28,7 @@ use bascule_view::store::ViewStore;
 use crate::limits::{COUNTING_LIMIT, INTERVAL, NODES_PER_INTERVAL, SHORTEST_INTERVAL};
 use crate::metrics;
 use crate::report::{GroupReport, NodeReport, Question};
+use crate::subscribers::{Moved, Subscribers};
 use crate::totals::{self, Totals};
 
 /// What the worker uses.
@@ -56,7 +59,11 @@ pub struct Worker {
     /// Held by the thread that reads the tables, so that a hung disk blocks only one.
     reading: Arc<Mutex<()>>,
     counting: Mutex<()>,
+    subscribers: Arc<parking_lot::Mutex<BTreeMap<GroupId, Sample>>>,
 }
+
+/// What a group stores for other accounts, and when that was last read.
+type Sample = (Subscribers, Moved, Option<BootMillis>);
 
 /// Whether any limit or share depends on the usage.
 pub(crate) fn is_needed(view: &View) -> bool {
@@ -71,7 +78,8 @@ impl Worker {
     #[must_use]
     pub fn new(ports: Ports, meter: &Meter) -> Arc<Self> {
         metrics::register(meter, &ports.views, &ports.gate);
-        let worker = Arc::new(Self { ports, reading: Arc::default(), counting: Mutex::default() });
+        let worker =
+            Arc::new(Self { ports, reading: Arc::default(), counting: Mutex::default(), subscribers: Arc::default() });
         let weak = Arc::downgrade(&worker);
         let answer = move |body: Bytes| -> PortFuture<'static, Result<Bytes, String>> {
             let worker = weak.upgrade().ok_or_else(|| "it is shutting down".to_owned());
@@ -125,7 +133,19 @@ impl Worker {
         let question = Question::decode(body).map_err(|_| "it does not understand the question")?;
         let _ = timeout(COUNTING_LIMIT, self.count()).await;
         let view = self.ports.views.current();
-        let groups = self.read_led(move |rows, _, term| GroupReport::read(rows, &view, term, &question)).await;
+        let (samples, payers) = (Arc::clone(&self.subscribers), OnceLock::new());
+        let (wall, now) = (self.ports.clock.wall(), self.ports.clock.boot());
+        let read = move |rows: &dyn Read, group, term| {
+            let mut samples = samples.lock();
+            let (subscribers, moved, read) = samples.entry(group).or_default();
+            // Every node asks, and one reading serves them all.
+            if read.is_none_or(|read| now.since(read) >= INTERVAL.as_millis() as u64 / 2) {
+                *moved = subscribers.advance(rows, &view, &payers, wall)?;
+                *read = Some(now);
+            }
+            Ok(GroupReport::read(rows, &view, term, &question)?.with_moved(moved.clone()))
+        };
+        let groups = self.read_led(read).await;
         let groups = groups.into_iter().map(|(group, report)| (group.0, report)).collect();
         Ok(NodeReport { groups, offered: self.ports.gate.offered(self.ports.clock.boot()) }.encode_to_vec().into())
     }

@@ -13,16 +13,16 @@ use bascule_api::status::Refusal;
 use bascule_audit::record::{Log, Record};
 use bascule_audit::recorder::{Priority, Unwritable};
 use bascule_audit::short_text::ShortText;
-use bascule_authz::AuthzRequest;
+use bascule_authz::{AuthzRequest, Observed, Requirement};
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_permissions::operation::{AnyMessage, Operation};
-use bascule_policy::decision::Decision;
 
 use crate::audit::auditor::Auditor;
 use crate::audit::connection::Connection;
 use crate::audit::disk_shares::RecordKind;
 use crate::audit::facts::{Facts, clean};
+use crate::audit::further_checks::Needs;
 use crate::audit::operations;
 use crate::audit::outcome::{self, Failure};
 use crate::limits::BUSY_RETRY_MS;
@@ -56,8 +56,16 @@ pub(crate) fn begin(operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
 }
 
 /// Adds an authorization decision to the current call.
-pub fn note_decision(request: &AuthzRequest<'_>, decision: Option<&Decision<'_>>) {
-    note(|facts| facts.add_decision(request.action, request.arn, request.owner, decision));
+pub fn note_decision(request: &AuthzRequest<'_>, observed: Observed<'_>) {
+    let AuthzRequest { action, arn, owner, .. } = *request;
+    note(|facts| match observed {
+        Observed::Decided(decision) => facts.add_decision(action, arn, owner, Some(decision)),
+        Observed::Refused => facts.add_decision(action, arn, owner, None),
+        Observed::NotDenied(Requirement::NoCallerDeny) => {
+            facts.add_further_check(action, arn, owner, Needs::NoCallerDeny)
+        }
+        Observed::NotDenied(_) => facts.add_further_check(action, arn, owner, Needs::NoDeny),
+    });
 }
 
 /// Adds facts to the current call. The periodic checks of an open stream have no current call.

@@ -10,6 +10,7 @@ use bascule_model::time::Millis;
 use bascule_permissions::operation::Operation;
 use bascule_policy::decision::{Decision as Evaluated, Denial, StatementRef};
 
+use crate::audit::further_checks::{FurtherChecks, Needs};
 use crate::audit::parameters::PARAMETERS_LIMIT_BYTES;
 
 /// With the limit on parameters, these keep a record's JSON below 64 KiB.
@@ -64,6 +65,7 @@ pub struct Facts {
     text: String,
     who: Who,
     checked: Vec<Checked>,
+    further: FurtherChecks,
     pub(crate) account: Option<AccountId>,
     pub control_index: u64,
     /// A JSON object, or empty.
@@ -175,6 +177,20 @@ impl Facts {
         self.push_decision(Decision { action, resource: &resource, allowed, ..cause });
     }
 
+    /// Makes the record list its further checks.
+    pub(crate) const fn list_further_checks(&mut self) {
+        self.further.turn_on();
+    }
+
+    /// Adds a permission that was not denied. The key of another account is not named.
+    pub(crate) fn add_further_check(&mut self, action: &str, arn: &str, owner: AccountId, needs: Needs) {
+        if action.starts_with("kms:") && self.who.account != Some(owner.number()) {
+            self.further.add(action, "", Needs::Unknown);
+        } else {
+            self.further.add(action, &clean(arn), needs);
+        }
+    }
+
     /// Adds what an operation of this AWS request was about: its parameters under its name, its main permission, and
     /// any denial.
     pub(super) fn add_part(&mut self, operation: &str, part: &Self) {
@@ -185,8 +201,13 @@ impl Facts {
         }
         let separator = if earlier.is_empty() { '{' } else { ',' };
         self.parameters = format!("{earlier}{separator}{key}{}}}", part.parameters);
-        for (_, decision) in part.decisions().enumerate().filter(|(at, it)| *at == 0 || !it.allowed) {
-            self.push_decision(decision);
+        self.further.add_part(&part.further);
+        for (at, decision) in part.decisions().enumerate() {
+            if at == 0 || !decision.allowed {
+                self.push_decision(decision);
+            } else {
+                self.further.add(decision.action, decision.resource, Needs::Unknown);
+            }
         }
     }
 
@@ -194,8 +215,11 @@ impl Facts {
         let Decision { action, allowed, .. } = new;
         // Beyond the limits, only the first grant and the first denial of each action are kept.
         let is_full = self.checked.len() >= DECISIONS_LIMIT_COUNT || self.text.len() >= ALL_TEXT_LIMIT_BYTES;
-        if self.decisions().any(|old| old == new || (is_full && (old.action, old.allowed) == (action, allowed))) {
+        if self.decisions().any(|old| old == new) {
             return;
+        }
+        if is_full && self.decisions().any(|old| (old.action, old.allowed) == (action, allowed)) {
+            return self.further.add(action, "", Needs::Unknown);
         }
         let texts =
             [action, new.resource, new.policy_type, new.policy, new.policy_version, new.sid].map(|it| self.add(it));
@@ -229,6 +253,9 @@ impl Facts {
             parameters: &self.parameters,
             response: &self.response,
             decisions: self.decisions().collect(),
+            further_checks: self
+                .further
+                .text(self.decisions().next().is_some_and(|it| it.action == Operation::PutEvents.action())),
             control_index: self.control_index,
             ..Record::default()
         }

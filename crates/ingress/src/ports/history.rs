@@ -38,6 +38,8 @@ pub struct Runs {
     pub group: String,
     /// The uids of its lanes.
     pub lanes: Vec<u64>,
+    /// Earlier runs belong to a deleted group of the same name.
+    pub since: Millis,
     /// The ARN of the only schedule to list, or empty.
     pub schedule_arn: String,
 }

@@ -26,7 +26,7 @@ use bascule_view::View;
 use bascule_view::freshness::StaleViewError;
 use bascule_view::store::ViewStore;
 
-use crate::audit;
+use crate::audit::{self, Needs};
 use crate::stack::authenticated::{Authenticated, AuthenticatedPrincipal};
 use crate::stack::aws_reference::AwsReference;
 use crate::stack::call::Call;
@@ -193,8 +193,13 @@ impl AuthzSnapshot {
     /// Returns the permissions that a call needs because of the events that it moves.
     pub(super) fn flow_accesses(&self, accesses: &Accesses) -> Vec<Access> {
         let Some(flow) = &accesses.flow else { return Vec::new() };
-        let has = |access: &Access| self.preview(access).is_ok();
+        // Another policy could give other answers here, and the call would then need other permissions.
+        let note = |Access { action, resource, .. }: &Access, arn: &str| {
+            audit::note(|facts| facts.add_further_check(action, arn, resource.owner, Needs::Unknown));
+        };
+        let has = |access: &Access| self.preview(access).inspect(|()| note(access, &access.resource.arn)).is_ok();
         let denied_names = |access: &Access| {
+            note(access, "");
             let names = self.decide(access, |view, caller, it| {
                 bascule_authz::explain_decision(view, caller, it, |explanation, _| explanation.denied_names())
             });
@@ -226,6 +231,9 @@ impl AuthzSnapshot {
     pub fn authorize(&self, access: &Access) -> Result<(), AuthzDenial> {
         audit::note(|facts| {
             facts.control_index = self.view.index.0;
+            if self.view.has(Feature::DenyCoversCopies) {
+                facts.list_further_checks();
+            }
             if self.caller.is_err() {
                 facts.add_decision(access.action, &access.resource.arn, access.resource.owner, None);
             }

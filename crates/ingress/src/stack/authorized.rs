@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::{MessageForm, Refusal};
+use bascule_authz::payload_read::{self, Origin};
 use bascule_authz::permit::Permits;
-use bascule_authz::{Caller, UnknownPrincipal};
+use bascule_authz::{Caller, Observer, UnknownPrincipal};
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_permissions::operation::Operation;
@@ -200,15 +201,36 @@ impl Authorized {
         Ok(accesses.iter().find_map(|access| check_access(&self.authenticated, access, &snapshot).err()))
     }
 
-    /// Checks the key that a received dead letter came with.
+    /// Checks the key that a received message came with.
     ///
     /// # Errors
     /// Fails if the caller is denied `kms:Decrypt` on it.
-    pub fn authorize_dead_letter_key(&self, key: &EncryptionKey) -> Result<(), Refusal> {
-        let snapshot = self.authority.snapshot(&self.authenticated)?;
-        let queue = &self.accesses.first.resource;
-        let access = Access::to_receive_under(key, queue, &self.authority.view(), &snapshot.request_scope());
-        check_access(&self.authenticated, &access, &snapshot)
+    pub fn authorize_message_key(&self, key: &EncryptionKey) -> Result<(), Refusal> {
+        self.check_payload((Origin::Queue, Some(key)), audit::note_decision)
+    }
+
+    /// Checks that the caller may see a payload from `origin`. Nothing is recorded.
+    ///
+    /// # Errors
+    /// Fails if the caller is denied reading that bus or schedule.
+    pub fn check_origin(&self, origin: Origin<'_>) -> Result<(), Refusal> {
+        self.check_payload((origin, None), |_, _| {})
+    }
+
+    /// Like [`Authorized::check_origin`], and records the decision.
+    ///
+    /// # Errors
+    /// Fails if the caller is denied reading that bus or schedule.
+    pub fn authorize_origin(&self, origin: Origin<'_>) -> Result<(), Refusal> {
+        self.check_payload((origin, None), audit::note_decision)
+    }
+
+    fn check_payload(&self, payload: (Origin<'_>, Option<&EncryptionKey>), observe: Observer) -> Result<(), Refusal> {
+        let (snapshot, access) = (self.authority.snapshot(&self.authenticated)?, &*self.accesses.first);
+        let decided =
+            snapshot.decide(access, |view, caller, it| payload_read::check(view, caller, it, payload, observe));
+        let principal = snapshot.arn().unwrap_or_default();
+        decided.flatten().map_err(|denial| refusal(principal, self.operation().name(), access, &denial.public_reason))
     }
 
     /// Checks a schedule that is deleted with its group.

@@ -58,7 +58,7 @@ impl FlowPreview {
         self.snapshot.preview(&call.accesses.first).is_ok()
     }
 
-    /// Returns the first missing permission of those that release 0.3.0 did not check, with the reason.
+    /// Returns the first missing permission of those that an earlier release did not check, with the reason.
     pub fn refusal(&self, call: &SampleCall) -> Option<String> {
         let mut all = self.snapshot.flow_accesses(&call.accesses);
         all.extend(

@@ -17,13 +17,9 @@ use bascule_statemachine::level::resources::{LOG_GROUP, ResourceLevels};
 use bascule_view::{Bus, log_groups};
 
 use crate::connection_users::{self, User};
-use crate::flow::{Call, as_operator, read_bus, read_history, schedule_inputs};
+use crate::flow::{Call, as_operator, marks, read_bus, read_history, schedule_inputs};
 use crate::operation::Operation;
 use crate::{Access, ConditionKeyValue, ResourceLookup, schedules};
-
-/// The fields of a destination that have no say in who receives its events.
-const NOT_ADDRESS: [&str; 6] =
-    ["description", "request_id", "validate_only", "invocation_rate_limit_per_second", "http_method", "cloud_events"];
 
 /// A bus, queue or log group is created. Programs repeat that call for one that exists, which changes nothing.
 pub(super) fn new_name(call: &Call<'_>) -> Option<Vec<Access>> {
@@ -39,14 +35,12 @@ pub(super) fn new_destination(call: &Call<'_>) -> Option<Vec<Access>> {
 pub(super) fn destination(call: &Call<'_>) -> Option<Vec<Access>> {
     let stored = call.resource()?;
     let mut old = Fields::of_encoded(ResourceLevels::of_kind(&stored.kind)?.request, &stored.spec);
-    let mut new = old.clone();
-    new.take(call.request);
-    for settings in [&mut old, &mut new] {
-        settings.clear(&NOT_ADDRESS);
+    let mut new = call.request.clone();
+    for settings in [&mut old, &mut new].into_iter().filter(|it| it.is_set("connection_arn")) {
         let connection = call.scope.by_arn(&settings.text("connection_arn")).arn;
         settings.set_text("connection_arn", connection);
     }
-    if new.encode() == old.encode() { None } else { read_senders(call) }
+    if marks::marked(call.operation).any(|(field, _)| new.changes(&old, &field)) { read_senders(call) } else { None }
 }
 
 /// A new login can be that of another customer of the same server. For AWS it includes the address too.

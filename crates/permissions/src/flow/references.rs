@@ -2,14 +2,14 @@
 
 use bascule_api::fields;
 use bascule_api::v1::CreateAlarmRequest;
-use bascule_authz::Requirement::{NoCallerDeny, NoDeny};
+use bascule_authz::Requirement::{NoCallerDeny, NoDeny, OnlyNoDeny};
 use bascule_statemachine::level::resources::{API_DESTINATION, LOG_DELIVERY_SOURCE, LOG_GROUP};
 use bascule_view::replay::Replay;
 use bascule_view::validators::spec::Mode;
 use bascule_view::{Validator, View, target_of};
 
 use crate::bus_log_deliveries::referred;
-use crate::flow::{Call, DECRYPT, not_denied};
+use crate::flow::{Call, DECRYPT, not_denied, read_bus};
 use crate::log_deliveries::ALLOW_DELIVERY;
 use crate::operation::Operation;
 use crate::target_use::{TargetUse, UsedTarget, use_connection};
@@ -130,6 +130,8 @@ pub(super) fn validated_buses(call: &Call<'_>) -> Option<Vec<Access>> {
         let Some(validators) = call.view.validators_of(bus.uid) else { continue };
         if validators.iter().any(follows) {
             all.push(not_denied(Operation::UpdateEventBus.action(), call.name_of(bus)?));
+            // The count of invalid events tells which ones fit the schema.
+            all.push(read_bus(call.name_of(bus)?, OnlyNoDeny));
         }
         if validators.iter().any(|it| follows(it) && it.mode == Mode::Quarantine) {
             all.push(not_denied(Operation::TailEvents.action(), call.name_of(bus)?));

@@ -8,7 +8,7 @@ use bascule_api::v1::{
     CreateWebhookSourceRequest, LogConfig, PutRuleRequest, RuleState, UpdateArchiveRequest, UpdateEventBusRequest,
     UpdateQueueRequest, UpdateValidatorRequest, ValidationMode,
 };
-use bascule_authz::Requirement::{AllowIfStrict, NoDeny};
+use bascule_authz::Requirement::{AllowIfStrict, NoDeny, OnlyNoDeny};
 use bascule_model::arn::Arn;
 use bascule_model::delivery_log::LogDestinations;
 use bascule_model::rule;
@@ -27,6 +27,16 @@ use crate::{Access, ConditionKeyValue, NamedResource, ResourceLookup, updates};
 /// The call sends the events of its rule's bus to a target. The bus is named even if this view does not have it yet.
 pub(super) fn bus_events(call: &Call<'_>) -> Option<Vec<Access>> {
     Some(vec![read_bus(call.scope.bus(&call.request.text("event_bus_name")), NoDeny)])
+}
+
+/// The call lets events go on to the targets that a rule has.
+pub(super) fn to_existing_targets(call: &Call<'_>) -> Option<Vec<Access>> {
+    Some(bus_events(call)?.into_iter().map(for_existing_targets).collect())
+}
+
+/// Lets a `Deny` of reading make an exception for calls that choose no receiver.
+fn for_existing_targets(read: Access) -> Access {
+    read.with("bascule:ExistingTargetsOnly", ConditionKeyValue::Bool(true))
 }
 
 /// A rule's targets get nothing new if it stays as it is, is only disabled, or has no pattern.
@@ -64,7 +74,9 @@ fn read_dead_letters(call: &Call<'_>, owner: &NamedResource) -> Vec<Access> {
     let list = Access::of(Operation::ListDeadLetters, owner.clone());
     let list = list.with("bascule:OmitEvent", ConditionKeyValue::Bool(false));
     let needs_bus = matches!(owner.lookup, ResourceLookup::Bus(_)) && !(call.has)(&list);
-    [list.requiring(NoDeny)].into_iter().chain(needs_bus.then(|| read_bus(owner.clone(), NoDeny))).collect()
+    let all = [list.requiring(NoDeny)].into_iter().chain(needs_bus.then(|| read_bus(owner.clone(), NoDeny)));
+    let is_redirected = call.request.is_set("fallback_target_id") || call.request.flag("skip_validation");
+    all.map(|read| if is_redirected { read } else { for_existing_targets(read) }).collect()
 }
 
 /// A bus gets a dead-letter queue, a delivery log or full audit records. `bus_log` covers the content of a log.
@@ -125,6 +137,11 @@ pub(super) fn moved_messages(call: &Call<'_>) -> Option<Vec<Access>> {
         let lanes = bus.rules.values().flat_map(|rule| rule.targets.values());
         let mut letters = lanes.filter_map(|lane| view.queue_of(lane.target.dead_letter.as_ref()?));
         all.extend(letters.any(|queue| queues.contains(&queue.uid)).then(|| key.clone()));
+        // A queue without a key of its own keeps events under that of their bus.
+        let lanes = bus.rules.values().flat_map(|rule| rule.targets.values());
+        let mut fed = lanes.filter_map(|lane| view.queue_of(lane.target.local_arn()?));
+        let keeps_key = fed.any(|queue| queues.contains(&queue.uid) && view.keys.key_of(queue.uid).is_none());
+        all.extend(keeps_key.then(|| key.clone().requiring(OnlyNoDeny)));
     }
     Some(all)
 }

@@ -74,6 +74,14 @@ pub fn mentions_action(policy: &Policy, action: &str) -> bool {
     })
 }
 
+/// Whether one of the statements is about the action.
+pub(crate) fn any_covers(statements: &[Statement], action: &str) -> bool {
+    Example { action: action.to_owned(), ..Example::default() }.with_request(|request| {
+        let request = MeteredRequest::of(request, false);
+        statements.iter().any(|one| one.matches_action(&request) != Truth::No)
+    })
+}
+
 /// Whether `new` has an `Allow` of the action that `old` lacks, for a principal other than a service. Statements are
 /// compared as written, so one with other resources or a changed condition counts as new.
 #[must_use]

@@ -19,6 +19,8 @@ pub enum Code {
     OtherRegion,
     /// A custom bus has no policy.
     NoPolicy,
+    /// A setting that new clusters have is off.
+    OpenSetting,
     /// A change allows a request.
     NewAccess,
     /// A change stops denying a request, which other policies can then allow.
@@ -46,6 +48,7 @@ impl Code {
             Self::OtherAccount => "OTHER_ACCOUNT",
             Self::OtherRegion => "OTHER_REGION",
             Self::NoPolicy => "NO_POLICY",
+            Self::OpenSetting => "OPEN_SETTING",
             Self::NewAccess => "NEW_ACCESS",
             Self::DenyRemoved => "DENY_REMOVED",
             Self::NeverApplies => "NEVER_APPLIES",

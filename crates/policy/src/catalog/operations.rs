@@ -6,7 +6,7 @@
 //! To add an operation:
 //!
 //! 1. Add its `rpc` to `proto/`, and its row to this table. Give each new text field the option `audit`, which decides
-//!    what audit records show.
+//!    what audit records show. Give every new field the option `effect`, from which `permissions::flow` derives checks.
 //! 2. List the operation in `feature!` in the `lib.rs` of one feature. The daemon does not compile until you do.
 //! 3. In that feature's `access.rs`, say in `requires_permission!` which resource a request names.
 //! 4. In its handlers, write a function that validates the request and a method that executes it. List both in

@@ -78,6 +78,7 @@ impl EventPublisher {
         is_own: bool,
     ) -> Result<Admitted, EntryError> {
         let scope = view.cluster.as_ref().ok_or(EntryError::NoLeader)?.scope.of_account(bus.account);
+        view.check_source_spelling(&entry.source)?;
         let mut envelope = Envelope::of(entry, id, &scope, self.clock.wall())?;
         if !is_own {
             keys::set_key(view, &bus, bus.account, &mut envelope)?;

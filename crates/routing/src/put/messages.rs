@@ -54,8 +54,7 @@ impl EventPublisher {
         Ok(NewMessage { delay_s, ..self.message(view, queue, payload, (self.new_event_id()?, None)).await? })
     }
 
-    /// Encrypts a message that gets the queue's delay. One that a bus delivers stays under that bus's key, unless the
-    /// queue has its own.
+    /// Encrypts a message that gets the queue's delay. `bus` is the one that delivers it.
     ///
     /// # Errors
     /// Fails if the key is unavailable.
@@ -66,7 +65,7 @@ impl EventPublisher {
         payload: &Payload,
         (id, bus): (EventId, Option<&Bus>),
     ) -> Result<NewMessage, EntryError> {
-        let key = view.keys.own_key(queue.uid).or(bus.map(|bus| bus.key)).or_else(|| view.shared_key(queue.account));
+        let key = view.message_key(queue, bus);
         let binding = FrameBinding { bus: queue.uid, event: id, kind: RecordKind::Message, stamp_hash: [0; 16] };
         let frame = self.crypto.encrypt(view, key.ok_or(PayloadCryptoError::NoKey)?, binding, payload).await?;
         let mut message =

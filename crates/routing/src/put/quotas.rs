@@ -55,7 +55,11 @@ impl EventPublisher {
             let copies = stamp.rules.len().min(1) + stamp.direct.len() + archives.map_or(0, |it| it.uids.len());
             let bus = view.bus_by_uid(admitted.bus).filter(|_| counts_for_account);
             let account = bus.map(|bus| (bus.account, (counted_bytes(&event.frame) * copies.max(1)) as u64));
-            if let Err(exceeded) = self.quotas.store(view, account, archives) {
+            let stored = match origin.kind() {
+                OriginKind::Schedule if archives.is_none() => self.quotas.store_run(view, account),
+                _ => self.quotas.store(view, account, archives),
+            };
+            if let Err(exceeded) = stored {
                 admitted.withhold(exceeded.into());
             }
         }

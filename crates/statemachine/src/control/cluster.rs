@@ -62,7 +62,13 @@ pub(super) fn init(
         organization::organize(ctx, organize)?;
         if ctx.has(Feature::ClusterSettings) {
             let row = organization::get_required(ctx)?;
-            ctx.put(OrganizationRow { settings: Some(wire::ClusterSettings::OF_NEW_CLUSTER), ..row });
+            let is_known = ctx.has(Feature::AccountIsolation);
+            let settings = wire::ClusterSettings {
+                isolate_accounts: is_known,
+                reserve_sources: is_known,
+                ..wire::ClusterSettings::OF_NEW_CLUSTER
+            };
+            ctx.put(OrganizationRow { settings: Some(settings), ..row });
         }
     }
     if let Some(first) = &init.first {

@@ -144,12 +144,22 @@ fn refused(ctx: &CommandContext<'_, '_>, text: &str, code: RefusalCode, values: 
 
 /// Returns an identity's canonical text, as defined by `model::identity`.
 fn text(identity: &wire::Identity) -> Result<String, CommandAbort> {
-    let value = &identity.value;
     match IdentityKind::try_from(identity.kind).map_err(|_| Error::NewerCommand)? {
-        IdentityKind::Spiffe => Ok(value.clone()),
-        IdentityKind::Dns => Ok(format!("dns:{value}")),
-        IdentityKind::Uri => Ok(format!("uri:{value}")),
-        IdentityKind::Unspecified => Err(Fault::invalid("Identities", "its kind must be there", value).into()),
+        IdentityKind::Unspecified => {
+            Err(Fault::invalid("Identities", "its kind must be there", &identity.value).into())
+        }
+        _ => Ok(canonical(identity)),
+    }
+}
+
+/// Like `text`, for an identity of a known kind.
+#[must_use]
+pub fn canonical(identity: &wire::Identity) -> String {
+    let value = &identity.value;
+    match identity.kind() {
+        IdentityKind::Spiffe | IdentityKind::Unspecified => value.clone(),
+        IdentityKind::Dns => format!("dns:{value}"),
+        IdentityKind::Uri => format!("uri:{value}"),
     }
 }
 

@@ -22,8 +22,14 @@ levels! {
         cluster_id, incarnation, partition, region, groups, quotas, data_key, organization, first, level: Levels,
     };
     struct RaiseLevel: Levels { level, build, placement_at };
-    struct ClusterSettings: ClusterSettings { require_read_access, require_target_roles, require_log_groups };
-    struct UpdateClusterSettings: ClusterSettings { require_read_access, require_target_roles, require_log_groups };
+    struct ClusterSettings: ClusterSettings {
+        require_read_access, require_target_roles, require_log_groups, isolate_accounts: AccountIsolation,
+        reserve_sources: AccountIsolation,
+    };
+    struct UpdateClusterSettings: ClusterSettings {
+        require_read_access, require_target_roles, require_log_groups, isolate_accounts: AccountIsolation,
+        reserve_sources: AccountIsolation,
+    };
     struct log_sources::LogSources: AutomaticLogGroups { created_at, sources };
     struct log_sources::LogSource: AutomaticLogGroups { arn, key };
     struct log_sources::AddLogSource: AutomaticLogGroups { group, spec, group_limit, source_limit, source };

@@ -463,12 +463,16 @@ pub const API_KINDS: &[ResourceLevels] = &[
     SCHEMA,
 ];
 
+/// The hidden resource that ends a session of the console. Its name is the session's id.
+pub const LOGOUT_KIND: &str = "console-logout";
+
 /// The level of a resource's kind. `handlers` checks settings that are an API request, since it has their descriptors.
 pub(super) fn put_level(put: &PutResource) -> u32 {
     match put.kind.as_str() {
         keys::KIND => spec_level::<keys::KeySpec>(&put.spec),
         AUDIT_ACKNOWLEDGEMENT_KIND => Feature::AuditAcknowledgements.level(),
         BACKUP_RECORD_KIND => Feature::ScheduledBackups.level(),
+        LOGOUT_KIND => Feature::StoredLogouts.level(),
         token_keys::KIND => spec_level::<token_keys::TokenKeys>(&put.spec),
         regions::LINK_PAIRING_KIND | regions::ACCEPTANCE_PAIRING_KIND => spec_level::<regions::Pairing>(&put.spec),
         alarms::RECORD_KIND => spec_level::<alarms::AlarmRecord>(&put.spec),

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use bascule_model::name::AccountId;
 use bascule_model::shares::{self, Shares};
-use bascule_model::uid::Uid;
+use bascule_model::uid::{Sequence, Uid};
 
 use crate::codec;
 use crate::codec::shard::{ArchiveTotalsRow, DeadLetterRow, EventRow, MessageRow, TokenShare, UsageCursor};
@@ -17,7 +17,8 @@ use crate::limits::{SCAN_CHUNK_ROWS, USAGE_STEP_LIMIT_BYTES};
 use crate::ports::tables::Read;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, read, rows};
+use crate::shard::stored::StoredEvent;
+use crate::shard::{Error, read, rows, with_pages};
 use crate::table_ids::Table;
 
 /// The first part of a key in [`Table::Usage`].
@@ -161,6 +162,22 @@ pub(super) fn owner_and_bytes(key: &Key, row: &Bytes) -> Result<(u64, usize), Er
         Table::Messages => (rows::number(key, 0)?, codec::decode::<MessageRow>(row)?.counted_bytes()),
         _ => (rows::number(key, 0)?, codec::decode::<DeadLetterRow>(row)?.message.map_or(0, |it| it.counted_bytes())),
     })
+}
+
+/// Returns up to `limit_rows` stored events from sequence number `from` on, each with the bytes that it counts for.
+/// Shared payloads are not read.
+///
+/// # Errors
+/// Fails if a row is unreadable.
+pub fn events_from(read: &dyn Read, from: u64, limit_rows: usize) -> Result<Vec<(Sequence, StoredEvent, u64)>, Error> {
+    let mut events = Vec::new();
+    for (key, row) in with_pages::scan(read, &Range { from: Some(from), ..Range::all(Table::Events, []) }, limit_rows)?
+    {
+        let (sequence, row) = (Sequence(rows::number(&key, 0)?), codec::decode::<EventRow>(&row)?);
+        let bytes = row.counted_bytes() as u64;
+        events.extend(StoredEvent::from_row(row).map(|event| (sequence, event, bytes)));
+    }
+    Ok(events)
 }
 
 /// Whether [`stored_bytes`] covers all rows.

@@ -11,7 +11,6 @@ use std::time::Duration;
 use bascule_authz::EVENTS_SERVICE;
 use bascule_authz::permit::Permit;
 use bascule_authz::target_authz::SEND_MESSAGE;
-use bascule_keyring::context::RecordKind;
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
 use bascule_model::fault::Fault;
@@ -21,7 +20,6 @@ use bascule_model::queue::Queue as Settings;
 use bascule_model::target::{KindSettings, Target};
 use bascule_model::uid::Uid;
 use bascule_routing::error::EntryError;
-use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::Sent;
 use bascule_routing::queue_space::{QueueReservation, ReserveError, SizeSources};
 use bascule_routing::quotas::Store;
@@ -176,8 +174,9 @@ impl QueueInvoker {
         if found.is_fifo() {
             return Box::pin(self.send_fifo((permit, found), bus, invocation, &payload)).await;
         }
-        let binding = FrameBinding { kind: RecordKind::Input, ..invocation.binding };
-        let key = invocation.view.keys.own_key(queue).unwrap_or(bus.key);
+        let binding = invocation.binding.for_input();
+        let no_key = || AttemptOutcome::NoKey { message: "the queue's account has no data key yet".to_owned() };
+        let key = invocation.view.message_key(found, Some(bus)).ok_or_else(no_key)?;
         let frame = self.ports.crypto.encrypt(&invocation.view, key, binding, &payload).await;
         let frame = frame.map_err(|error| AttemptOutcome::NoKey { message: error.to_string() })?;
         // Held until the message is stored.

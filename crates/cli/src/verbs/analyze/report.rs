@@ -21,8 +21,9 @@ pub struct ReportArgs {
 impl ReportArgs {
     pub fn outcome(&self, mut findings: Vec<AccessFinding>) -> CliOutcome {
         findings.retain(|finding| !self.ignore.iter().any(|code| code.eq_ignore_ascii_case(&finding.code)));
-        // A bus without a policy admits no outsider.
-        let exit = if findings.iter().all(|finding| finding.code == Code::NoPolicy.name()) {
+        // These admit no outsider, and must not fail a pipeline.
+        let notes = [Code::NoPolicy, Code::OpenSetting].map(Code::name);
+        let exit = if findings.iter().all(|finding| notes.contains(&finding.code.as_str())) {
             Exit::Done
         } else {
             Exit::Negative

@@ -22,13 +22,32 @@ pub struct Settings {
     /// Events for a missing log group create it, instead of going to the daemon's log in plain text
     #[arg(long, value_name = "BOOL")]
     require_log_groups: Option<bool>,
+    /// Private address ranges and unused certificate identities that name no account are only for the management account
+    #[arg(long, value_name = "BOOL")]
+    isolate_accounts: Option<bool>,
+    /// Callers cannot use a source that starts with `aws.` or `bascule.` in any letter case
+    #[arg(long, value_name = "BOOL")]
+    reserve_sources: Option<bool>,
     #[command(flatten)]
     writing: WriteArgs,
 }
 
 pub(super) async fn run(settings: Settings, client: &ApiClient) -> Result<CliOutcome, Error> {
-    let Settings { require_read_access, require_target_roles, require_log_groups, writing } = settings;
-    if require_read_access.or(require_target_roles).or(require_log_groups).is_none() {
+    let Settings {
+        require_read_access,
+        require_target_roles,
+        require_log_groups,
+        isolate_accounts,
+        reserve_sources,
+        writing,
+    } = settings;
+    if require_read_access
+        .or(require_target_roles)
+        .or(require_log_groups)
+        .or(isolate_accounts)
+        .or(reserve_sources)
+        .is_none()
+    {
         let response = client.read(DescribeClusterSettingsRequest { allow_stale: false }).await?;
         return Ok(CliOutcome::done(CommandOutput::one(Record::of(&response.settings.unwrap_or_default()))));
     }
@@ -36,6 +55,8 @@ pub(super) async fn run(settings: Settings, client: &ApiClient) -> Result<CliOut
         require_read_access,
         require_target_roles,
         require_log_groups,
+        isolate_accounts,
+        reserve_sources,
         request_id: client.request_id(writing.request_id.as_ref())?,
         validate_only: writing.validate_only,
     };

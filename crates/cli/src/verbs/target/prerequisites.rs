@@ -27,6 +27,8 @@ struct Created {
     has_connection: bool,
     has_destination: bool,
     role: Option<LeastRole>,
+    /// The URL that an existing destination had before.
+    old_url: Option<String>,
     /// Whether only the target itself is left to put.
     is_complete: bool,
 }
@@ -40,13 +42,7 @@ pub(super) async fn put(
     let mut created = Created::default();
     let result = created.put(client, request, url.as_deref(), creates_role).await;
     match result {
-        Ok(response) if response.failed_entries.is_empty() => {
-            // The URL changes last, so that a refused target leaves the old one. A dry run has passed.
-            if let Some(url) = url.filter(|_| !created.has_destination) {
-                created.set_url(client, &url, false).await?;
-            }
-            Ok((response, created.lines()))
-        }
+        Ok(response) if response.failed_entries.is_empty() => Ok((response, created.lines())),
         // The target may exist after all.
         Err(error) if matches!(error.reason(), None | Some(Reason::OutcomeUnknown)) && created.is_complete => {
             Err(error)
@@ -91,6 +87,18 @@ impl Created {
                 target.role_arn.clone_from(&self.role.insert(purpose.create(client, &scope).await?).arn);
             }
         }
+        if let Some(url) = url.filter(|_| !self.has_destination) {
+            // No event may reach the old URL through this target, and a refused target must leave that URL in place.
+            let trial = PutTargetsRequest { validate_only: true, ..request.clone() };
+            let trial = client.write(trial).await?;
+            if !trial.failed_entries.is_empty() {
+                return Ok(trial);
+            }
+            let describe = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
+            let old_url = client.read(describe).await?.api_destination.map(|it| it.invocation_endpoint);
+            self.set_url(client, url).await?;
+            self.old_url = old_url;
+        }
         self.is_complete = true;
         client.write(request).await
     }
@@ -128,7 +136,6 @@ impl Created {
             let request = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
             let existing = client.read(request).await?.api_destination.unwrap_or_default();
             self.require(existing.connection_arn == connection_arn)?;
-            self.set_url(client, url, true).await?;
         }
         Ok(())
     }
@@ -142,11 +149,10 @@ impl Created {
         if has_no_login { Ok(()) } else { Err(Error::Argument { flag: "--url", problem }) }
     }
 
-    async fn set_url(&self, client: &ApiClient, url: &str, validate_only: bool) -> Result<(), Error> {
+    async fn set_url(&self, client: &ApiClient, url: &str) -> Result<(), Error> {
         let (name, invocation_endpoint, request_id) =
             (self.name.clone(), Some(url.to_owned()), client.request_id(None)?);
-        let update =
-            UpdateApiDestinationRequest { name, invocation_endpoint, request_id, validate_only, ..Default::default() };
+        let update = UpdateApiDestinationRequest { name, invocation_endpoint, request_id, ..Default::default() };
         client.write(update).await.map(drop)
     }
 
@@ -161,6 +167,9 @@ impl Created {
     async fn undo(&self, client: &ApiClient) {
         if let Some(role) = &self.role {
             role.undo(client).await;
+        }
+        if let Some(url) = &self.old_url {
+            let _ = self.set_url(client, url).await;
         }
         let key = || (self.name.clone(), client.request_id(None).unwrap_or_default());
         if self.has_destination {

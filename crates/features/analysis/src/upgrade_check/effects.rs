@@ -46,6 +46,7 @@ const fn behavior(affects: Affected, change: &'static str, remedy: &'static str)
 }
 
 pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
+    (Feature::AccountIsolation, ON_REQUEST),
     (
         Feature::AccountQuotas,
         &[behavior(
@@ -98,6 +99,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             "If equal bodies are different messages, include the event's id in them, or turn that setting off.",
         )],
     ),
+    (Feature::DenyCoversCopies, &[Effect::Outcome(event_flow::changes)]),
     (
         Feature::DenyEverywhere,
         &[
@@ -196,6 +198,16 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     (Feature::PlainHttp, ON_REQUEST),
     (Feature::QueueAlarms, ON_REQUEST),
     (
+        Feature::ReceiversOwnDeliveries,
+        &[behavior(
+            affected::cluster_with_accounts,
+            "Events that wait only for another account count against that account's quota, and so do schedules and \
+             schemas. Messages for another account's queue no longer have the sender's customer-managed key.",
+            "Watch `bascule quota usage --all-accounts` after the upgrade. To protect such messages with a \
+             customer-managed key, give their queue one.",
+        )],
+    ),
+    (
         Feature::RelayedCalls,
         &[behavior(
             affected::cluster_with_targets,
@@ -229,6 +241,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::ShrinkBelowThree, ON_REQUEST),
+    (Feature::StoredLogouts, ON_REQUEST),
     (
         Feature::TargetRecovery,
         &[behavior(

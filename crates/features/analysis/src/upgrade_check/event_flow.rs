@@ -13,6 +13,7 @@ use bascule_model::target::Target;
 use bascule_permissions::connection_users;
 use bascule_permissions::operation::Operation;
 use bascule_statemachine::codec::control::ClusterSettings;
+use bascule_statemachine::codec::control::schedule_runs::GROUP_PREFIX;
 use bascule_statemachine::control::archive::BUS_KIND;
 use bascule_statemachine::level::resources as kinds;
 use bascule_view::{ScheduleClass, replay, schedule_bus_uid};
@@ -25,7 +26,10 @@ const OTHER: &str = "?";
 const SAMPLES_LIMIT_SCHEDULES: usize = 1_000;
 /// When a refusal starts, and its remedy.
 const STAGES: [(&str, &str); 2] = [
-    ("At feature level 3", "If it must keep making these calls, narrow the Deny, or add that action to its NotAction."),
+    (
+        "At the new feature level",
+        "If it must keep making these calls, narrow the Deny, or add that action to its NotAction.",
+    ),
     ("Once `require_read_access` is on", "Allow it that action before you turn the setting on."),
 ];
 
@@ -101,6 +105,12 @@ fn on_buses(it: &Comparison<'_>, by: &FlowPreview) -> Vec<SampleCall> {
                 sample!(by, v1::UpdateEventBusRequest { name: name, audit_full_events: true }),
                 sample!(by, v1::CreateArchiveRequest { name: "*", event_bus_arn: name }),
                 sample!(by, v1::DeleteEventBusRequest { name: name }),
+                sample!(by, v1::GetEventRequest { event_bus_name: name }),
+                sample!(by, admin::ListDeadLettersRequest { event_bus_name: name }),
+                sample!(by, v1::SearchEventsRequest { event_bus_name: name, source: OTHER }),
+                sample!(by, v1::PutRuleRequest { event_bus_name: name, name: "*", event_pattern: OTHER }),
+                sample!(by, v1::UpdateEventBusRequest { name: name, client_token_path: OTHER.to_owned() }),
+                sample!(by, v1::CreateValidatorRequest { name: "*", event_bus_arn: name }),
             ]);
         }
     }
@@ -139,6 +149,7 @@ fn on_schedules(it: &Comparison<'_>, by: &FlowPreview) -> Vec<SampleCall> {
         Some([
             sample!(by, v1::CreateScheduleRequest { group_name: group, name: name, target: target.clone() }),
             sample!(by, v1::UpdateScheduleRequest { group_name: group, name: name, target: target }),
+            sample!(by, v1::GetEventRequest { event_bus_name: format!("{GROUP_PREFIX}{group}") }),
         ])
     });
     each.take(SAMPLES_LIMIT_SCHEDULES).flatten().collect()
@@ -168,6 +179,11 @@ fn on_queues(it: &Comparison<'_>, by: &FlowPreview) -> Vec<SampleCall> {
             sample!(by, v1::SendMessageRequest { queue_name: name }),
             sample!(by, v1::UpdateQueueRequest { queue_name: name, redrive_policy: redrive }),
             sample!(by, v1::DeleteQueueRequest { queue_name: name }),
+            sample!(by, v1::UpdateQueueRequest { queue_name: name, message_retention_seconds: 60_u32 }),
+            sample!(
+                by,
+                v1::UpdateQueueRequest { queue_name: name, content_based_deduplication: !queue.deduplicates_content }
+            ),
         ]
     });
     each.collect()
@@ -210,6 +226,12 @@ fn on_resources(it: &Comparison<'_>, by: &FlowPreview) -> Vec<SampleCall> {
         kinds::WEBHOOK_SOURCE.kind => DeleteWebhookSourceRequest {};
         kinds::ARCHIVE.kind => UpdateArchiveRequest { event_pattern: OTHER.to_owned() };
         kinds::ARCHIVE.kind => DeleteArchiveRequest {};
+        kinds::ARCHIVE.kind => ReadArchiveRequest {};
+        kinds::ARCHIVE.kind => UpdateArchiveRequest { retention_days: 1_u32 };
+        kinds::LOG_GROUP.kind => UpdateLogGroupRequest { retention_days: 1_u32 };
+        kinds::WEBHOOK_SOURCE.kind => UpdateWebhookSourceRequest { source: OTHER.to_owned() };
+        kinds::VALIDATOR.kind => UpdateValidatorRequest { source: OTHER.to_owned() };
+        kinds::REGION_ACCEPTANCE.kind => UpdateRegionAcceptanceRequest { event_pattern: OTHER.to_owned() };
         kinds::REGION_LINK.kind => IssueRegionLinkTokenRequest {};
         kinds::DISCOVERER.kind => DeleteDiscovererRequest {};
         kinds::ALARM.kind => UpdateAlarmRequest {};

@@ -15,6 +15,7 @@ use bascule_api::admin::v1::{DeadLetter, ExhaustedRetryCondition, ListDeadLetter
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
+use bascule_authz::payload_read::Origin;
 use bascule_authz::target_authz::rule_arn;
 use bascule_handlers::page::Page;
 use bascule_handlers::request_fields;
@@ -24,6 +25,7 @@ use bascule_ingress::{errors, handlers};
 use bascule_model::arn::Arn;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::name::AccountId;
+use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_permissions::operation::Operation;
 use bascule_routing::event_text::{TextPermit, TextReader};
@@ -62,6 +64,8 @@ pub(super) struct LetterTable<'view> {
     pub(super) bus: &'view Bus,
     /// All groups of an account share one table.
     group_arn: Option<String>,
+    /// Earlier dead letters belong to a deleted group of the same name.
+    since: Millis,
 }
 
 impl LetterOwner {
@@ -79,7 +83,7 @@ impl LetterOwner {
         let Some(group) = &self.group else {
             let name = self.bus.local_name(&Services::cluster(view)?.scope, account, Noun::Bus)?;
             let bus = view.bus(account, name).ok_or_else(|| errors::fault(Fault::not_found(Noun::Bus, name)))?;
-            return Ok(Some(LetterTable { bus, group_arn: None }));
+            return Ok(Some(LetterTable { bus, group_arn: None, since: Millis(0) }));
         };
         let is_in_group = |lane: &Arc<Lane>| view.schedule_group_of(lane) == Some(group.as_str());
         let bus = view.bus_by_uid(schedule_bus_uid(account));
@@ -87,15 +91,18 @@ impl LetterOwner {
         if bus.is_none() && group != DEFAULT_GROUP && view.resource(GROUP_KIND, account, group).is_none() {
             return Err(errors::fault(Fault::not_found(Noun::Resource, &self.bus.name)));
         }
-        let arn = view.schedule_group_arn(account, group);
-        Ok(bus.zip(arn).map(|(bus, arn)| LetterTable { bus, group_arn: Some(arn.to_string()) }))
+        let (arn, since) = (view.schedule_group_arn(account, group), view.schedule_group_created(account, group));
+        Ok(bus.zip(arn).map(|(bus, arn)| LetterTable { bus, group_arn: Some(arn.to_string()), since }))
     }
 }
 
 impl LetterTable<'_> {
     /// Whether a dead letter of the table is the owner's.
-    pub(super) fn has(&self, letter: &StoredMessage) -> bool {
-        self.group_arn.as_ref().is_none_or(|arn| arn == attribute(letter, "RULE_ARN"))
+    pub(super) fn has(&self, view: &View, letter: &StoredDeadLetter) -> bool {
+        let Some(arn) = &self.group_arn else { return true };
+        // A run of the deleted group can fail after the new one was created.
+        let is_of_old_target = view.was_left_before(letter.target, self.since);
+        arn == attribute(&letter.message, "RULE_ARN") && letter.message.enqueued() >= self.since && !is_of_old_target
     }
 
     /// Returns the owner's targets.
@@ -176,6 +183,7 @@ impl Handlers {
         let (mut letters, mut bytes) = (Vec::new(), 0);
         let mut examined = Examined::default();
         let mut texts = TextReader::new(&self.services.crypto, &view, text_permit(&permit));
+        let partly_denied = owner.group.as_deref().filter(|group| permit.check_origin(Origin::Group(group)).is_err());
         let first = behind.group;
         for group in self.services.leaders.groups().into_iter().filter(|group| *group >= first) {
             if group > behind.group {
@@ -193,12 +201,19 @@ impl Handlers {
                     }
                     examined.add(&letter);
                     behind = DeadLetterCursor::of(&letter);
-                    let row = letter.message;
-                    if table.has(&row)
-                        && rule.as_ref().is_none_or(|rule| rule == attribute(&row, "RULE_ARN"))
-                        && (error_code.is_empty() || error_code == attribute(&row, "ERROR_CODE"))
+                    let row = &letter.message;
+                    if table.has(&view, &letter)
+                        && rule.as_ref().is_none_or(|rule| rule == attribute(row, "RULE_ARN"))
+                        && (error_code.is_empty() || error_code == attribute(row, "ERROR_CODE"))
                     {
-                        let shown = self.dead_letter_to_api(&view, letter.target, &row, omit_event, &mut texts).await?;
+                        let mut shown =
+                            self.dead_letter_to_api(&view, letter.target, row, omit_event, &mut texts).await?;
+                        if let Some(group) = partly_denied {
+                            let name = shown.schedule_arn.rsplit_once('/').map(|(_, name)| name);
+                            if name.is_none_or(|name| permit.check_origin(Origin::Schedule { group, name }).is_err()) {
+                                shown.event.clear();
+                            }
+                        }
                         bytes += shown.event.len();
                         letters.push(shown);
                     }

@@ -3,12 +3,14 @@
 //! <https://docs.aws.amazon.com/securityhub/latest/userguide/asff-required-attributes.html>,
 //! <https://schema.ocsf.io/categories/findings>. Errors name the field, and never quote its value.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use bascule_model::limits::RESOURCE_LIMIT_CHARS;
 use bascule_model::time::Millis;
 
-use super::{Finding, Severity, Status};
+use super::{Finding, OBJECTS_LIMIT_COUNT, Severity, Status};
 
 /// Security Hub's limit for one finding.
 const FINDING_LIMIT_BYTES: usize = 240 * 1_024;
@@ -27,11 +29,25 @@ pub(crate) fn parse(text: &str) -> Result<(Finding, Millis), String> {
     if !original.is_object() {
         return Err("the finding must be a JSON object".to_owned());
     }
-    let (finding, time) = match original.get("class_uid") {
+    let (mut finding, time) = match original.get("class_uid") {
         Some(_) => ocsf(&Document { format: "OCSF", root: &original }),
         None => asff(&Document { format: "ASFF", root: &original }),
     }?;
-    Ok((Finding { original, ..finding }, time))
+    let Finding { resources, principals, access_key_ids, .. } = &mut finding;
+    let left_out: usize = [resources, principals, access_key_ids].map(shorten).iter().sum();
+    if left_out > 0 {
+        finding.evidence["leftOutCount"] = left_out.into();
+    }
+    let first = |all: &[String]| all.first().cloned().unwrap_or_default();
+    let (principal, access_key_id) = (first(&finding.principals), first(&finding.access_key_ids));
+    Ok((Finding { principal, access_key_id, original, ..finding }, time))
+}
+
+/// Removes empty and repeated names, and returns how many others are beyond the limit.
+fn shorten(names: &mut Vec<String>) -> usize {
+    let mut seen = BTreeSet::new();
+    names.retain(|name| !name.is_empty() && seen.insert(name.clone()));
+    names.drain(OBJECTS_LIMIT_COUNT.min(names.len())..).count()
 }
 
 /// A finding whose fields are addressed by JSON pointers.
@@ -65,6 +81,11 @@ impl<'a> Document<'a> {
         self.root.pointer(pointer)?.as_f64().filter(|it| *it >= 0.0 && it.fract() == 0.0).map(|it| it as u64)
     }
 
+    /// Products differ in the case of these words, and in what stands between them.
+    fn is_any(&self, pointer: &str, words: &[&str]) -> bool {
+        words.contains(&text(self.root, pointer).to_ascii_uppercase().replace([' ', '-'], "_").as_str())
+    }
+
     fn items(&self, pointer: &str) -> &'a [Value] {
         self.root.pointer(pointer).and_then(Value::as_array).map(Vec::as_slice).unwrap_or_default()
     }
@@ -94,14 +115,17 @@ fn asff(document: &Document<'_>) -> Result<(Finding, Millis), String> {
         kind => kind,
     };
     let resources = document.items("/Resources");
-    let key = resources.iter().find_map(|it| match text(it, "/Details/AwsIamAccessKey/AccessKeyId") {
+    let keys = resources.iter().filter_map(|it| match text(it, "/Details/AwsIamAccessKey/AccessKeyId") {
         "" => key_of(text(it, "/Type"), text(it, "/Id")),
         id => Some(id),
     });
-    let principal = resources.iter().find(|it| matches!(text(it, "/Type"), "AwsIamUser" | "AwsIamRole"));
-    let is_closed = text(document.root, "/RecordState") == "ARCHIVED"
-        || matches!(text(document.root, "/Workflow/Status"), "RESOLVED" | "SUPPRESSED")
-        || text(document.root, "/Compliance/Status") == "PASSED"
+    let principals = resources.iter().filter(|it| matches!(text(it, "/Type"), "AwsIamUser" | "AwsIamRole"));
+    let is_closed = document.is_any("/RecordState", &["ARCHIVED"])
+        || document.is_any("/Workflow/Status", &["RESOLVED", "SUPPRESSED"])
+        || document.is_any("/WorkflowState", &["RESOLVED", "DEFERRED"])
+        || document.is_any("/VerificationState", &["FALSE_POSITIVE", "BENIGN_POSITIVE"])
+        || document.is_any("/Compliance/Status", &["PASSED", "NOT_AVAILABLE"])
+        || document.is_any("/ProductFields/aws~1guardduty~1service~1archived", &["TRUE"])
         || document.root["Sample"] == true;
     let (id, product) = (document.required("/Id")?, document.required("/ProductArn")?);
     let finding = Finding {
@@ -110,8 +134,9 @@ fn asff(document: &Document<'_>) -> Result<(Finding, Millis), String> {
         status: if is_closed { Status::Closed } else { Status::Active },
         title: document.required("/Title")?.to_owned(),
         resource: document.required("/Resources/0/Id")?.to_owned(),
-        principal: principal.map_or("", |it| text(it, "/Id")).to_owned(),
-        access_key_id: key.unwrap_or_default().to_owned(),
+        resources: resources.iter().map(|it| text(it, "/Id").to_owned()).collect(),
+        principals: principals.map(|it| text(it, "/Id").to_owned()).collect(),
+        access_key_ids: keys.map(str::to_owned).collect(),
         evidence: json!({"format": document.format, "id": id, "product": product}),
         ..Finding::default()
     };
@@ -129,6 +154,13 @@ fn asff_severity(document: &Document<'_>) -> Result<Severity, String> {
         ("CRITICAL", _) | ("", Some(90..=100)) => Severity::Critical,
         _ => return Err(document.invalid("/Severity/Label", "INFORMATIONAL, LOW, MEDIUM, HIGH or CRITICAL")),
     })
+}
+
+/// Whether a finding, or a piece of its evidence, is a false positive, to be disregarded, benign, a test or a duplicate.
+fn has_dismissing_verdict(root: &Value) -> bool {
+    let document = Document { format: "OCSF", root };
+    matches!(document.number("/verdict_id"), Some(1 | 3 | 5 | 6 | 10))
+        || document.is_any("/verdict", &["FALSE_POSITIVE", "DISREGARD", "BENIGN", "TEST", "DUPLICATE"])
 }
 
 fn ocsf(document: &Document<'_>) -> Result<(Finding, Millis), String> {
@@ -160,10 +192,18 @@ fn ocsf(document: &Document<'_>) -> Result<(Finding, Millis), String> {
     let is_closed = activity == 3
         || matches!(document.number(if class == 2001 { "/state_id" } else { "/status_id" }), Some(3..=6))
         || document.number("/compliance/status_id") == Some(1)
-        || text(document.root, "/status_code") == "PASS";
-    let actors = || std::iter::once(document.root).chain(document.items("/evidences"));
-    let of_actor = |pointer: &str| actors().map(|it| text(it, pointer)).find(|it| !it.is_empty());
-    let of_resource = document.items("/resources").iter().find_map(|it| key_of(text(it, "/type"), text(it, "/uid")));
+        || document.is_any("/compliance/status", &["PASS", "PASSED"])
+        || document.is_any("/status_code", &["PASS", "MUTED"])
+        || ["/status", "/state"]
+            .iter()
+            .any(|it| document.is_any(it, &["SUPPRESSED", "RESOLVED", "ARCHIVED", "DELETED", "CLOSED"]))
+        || has_dismissing_verdict(document.root);
+    let evidences = document.items("/evidences").iter().filter(|it| !has_dismissing_verdict(it));
+    let actors: Vec<&Value> = std::iter::once(document.root).chain(evidences).collect();
+    let of_actors = |pointer: &str| -> Vec<String> { actors.iter().map(|it| text(it, pointer).to_owned()).collect() };
+    let resources: Vec<&Value> = document.items("/resources").iter().chain(document.root.get("resource")).collect();
+    let keys = resources.iter().filter_map(|it| key_of(text(it, "/type"), text(it, "/uid"))).map(str::to_owned);
+    let keys = Some(Vec::from_iter(keys)).filter(|keys| !keys.is_empty());
     let id = document.required(&format!("{info}/uid"))?;
     let product = document.first(&["/metadata/product/name", "/metadata/product/uid"]);
     let kind = document.first(&[&format!("{info}/types/0"), "/class_name"]);
@@ -173,8 +213,9 @@ fn ocsf(document: &Document<'_>) -> Result<(Finding, Millis), String> {
         status: if is_closed { Status::Closed } else { Status::Active },
         title: document.first(&[&format!("{info}/title"), "/message", &format!("{info}/uid")]).to_owned(),
         resource: document.first(&["/resources/0/uid", "/resource/uid"]).to_owned(),
-        principal: of_actor("/actor/user/uid").filter(|it| it.starts_with("arn:")).unwrap_or_default().to_owned(),
-        access_key_id: of_resource.or(of_actor("/actor/user/credential_uid")).unwrap_or_default().to_owned(),
+        resources: resources.iter().map(|it| text(it, "/uid").to_owned()).collect(),
+        principals: of_actors("/actor/user/uid").into_iter().filter(|it| it.starts_with("arn:")).collect(),
+        access_key_ids: keys.unwrap_or_else(|| of_actors("/actor/user/credential_uid")),
         evidence: json!({"format": document.format, "id": id, "product": product}),
         ..Finding::default()
     };
@@ -236,6 +277,24 @@ mod tests {
             (asff(), json!({"Workflow": {"Status": "SUPPRESSED"}}), closed.clone()),
             (asff(), json!({"Compliance": {"Status": "PASSED"}}), closed.clone()),
             (asff(), json!({"Sample": true}), closed.clone()),
+            (asff(), json!({"VerificationState": "FALSE_POSITIVE"}), closed.clone()),
+            (asff(), json!({"VerificationState": "BENIGN_POSITIVE"}), closed.clone()),
+            (asff(), json!({"VerificationState": "TRUE_POSITIVE"}), json!({"status": "ACTIVE"})),
+            (asff(), json!({"WorkflowState": "RESOLVED"}), closed.clone()),
+            (asff(), json!({}), json!({"resources": ["AWS::IAM::AccessKey:K", "u"], "accessKeyIds": ["K"]})),
+            (ocsf(), json!({"verdict_id": 1}), closed.clone()),
+            (ocsf(), json!({"verdict": "False Positive"}), closed.clone()),
+            (ocsf(), json!({"status": "Suppressed"}), closed.clone()),
+            (
+                ocsf(),
+                json!({"evidences": [{"verdict_id": 5, "actor": {"user": {"credential_uid": "K"}}}]}),
+                json!({"status": "ACTIVE", "accessKeyId": null}),
+            ),
+            (
+                ocsf(),
+                json!({"resources": Vec::from_iter((0..34).map(|uid| json!({"uid": uid.to_string()})))}),
+                json!({"evidence": {"format": "OCSF", "id": "f-1", "product": "p", "leftOutCount": 2}}),
+            ),
             (ocsf(), json!({}), first),
             (ocsf(), json!({}), json!({"principal": "arn:u", "resource": "r"})),
             (ocsf(), json!({"severity_id": 99, "status_id": 2}), json!({"severity": "UNKNOWN", "status": "ACTIVE"})),

@@ -85,8 +85,13 @@ pub(super) fn answer(facts: &Facts) -> ExplainEventResponse {
         _ if records.is_empty() => {}
         Ok(_) if query.shows_content => {}
         Ok(_) => {
-            let owner = if group.is_empty() { "bus" } else { "group" };
-            notes.push(format!("The event and its values are withheld: they need `bascule:GetEvent` on the {owner}."));
+            let (owner, read) = match group {
+                "" => ("bus", "`bascule:TailEvents`"),
+                _ => ("group", "`scheduler:GetSchedule`"),
+            };
+            notes.push(format!(
+                "The event and its values are withheld: they need `bascule:GetEvent` on the {owner}, and no Deny of {read}."
+            ));
         }
         Err(why) => notes.push(format!("The event cannot be shown or compared with rules: {why}.")),
     }

@@ -20,7 +20,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::event_text::{TextPermit, TextReader};
-use bascule_routing::move_tasks::dead_letter_key;
+use bascule_routing::move_tasks::message_key;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::home_group;
 use bascule_routing::put::runs::RunFacts;
@@ -213,8 +213,8 @@ impl Handlers {
                 waiting.push(message);
                 continue;
             }
-            if let Some(key) = dead_letter_key(view, &message.message)
-                && let Err(refusal) = keys.entry(key.uid).or_insert_with(|| permit.authorize_dead_letter_key(key))
+            if let Some(key) = message_key(view, &message.message)
+                && let Err(refusal) = keys.entry(key.uid).or_insert_with(|| permit.authorize_message_key(key))
             {
                 failure = Some(refusal.clone());
                 waiting.push(message);

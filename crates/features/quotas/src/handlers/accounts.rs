@@ -65,8 +65,9 @@ fn usage_to_api(
     admin::AccountUsage {
         account_id: account.to_string(),
         quotas: Some(quotas_to_api(quotas)),
-        stored_bytes: own.stored_bytes(),
-        event_bus_bytes,
+        stored_bytes: own.counted_bytes(),
+        event_bus_bytes: event_bus_bytes - own.for_others + own.elsewhere,
+        definition_bytes: own.definitions,
         queue_bytes,
         archive_bytes,
         log_group_bytes,

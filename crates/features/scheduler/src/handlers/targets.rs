@@ -6,6 +6,7 @@ use bascule_handlers::reachability::SendingRule;
 use bascule_ingress::errors;
 use bascule_ingress::services::Services;
 use bascule_model::arn::Arn;
+use bascule_model::event::EntryRefusal;
 use bascule_model::target::{KindSettings, Route};
 use bascule_routing::put::runs;
 use bascule_rules::handlers::targets::TargetRule;
@@ -47,6 +48,9 @@ pub(crate) fn resolve(
         return Err(errors::field("Target.EventBridgeParameters", reason, &arn));
     }
     runs::check_content(spec, scope).map_err(errors::fault)?;
+    let reserved =
+        |refusal: EntryRefusal| errors::field("Target.EventBridgeParameters.Source", refusal.message, &spec.source);
+    view.check_source_spelling(&spec.source).map_err(reserved)?;
     // Earlier releases stored any input, and such a schedule must stay changeable.
     let is_unchanged = old.is_some_and(|old| old.input == spec.input) && stored.iter().any(|it| it.arn == target.arn);
     if matches!(target.arn.service(), "lambda" | "states") && !is_unchanged {

@@ -54,6 +54,12 @@ impl Claims {
         Ok(caller)
     }
 
+    /// The account of the user who started the session's chain.
+    #[must_use]
+    pub fn origin_account(&self, iam: &IamIndex) -> Option<AccountId> {
+        iam.user_by_uid(Uid(self.origin.as_ref()?.uid)).map(|user| user.account)
+    }
+
     /// Ties a first session to a user or provider.
     pub(crate) fn started_by(self, uid: Uid, access_key: Option<&str>) -> Self {
         Self {

@@ -14,12 +14,47 @@ pub struct ClusterSettings {
     /// Events for a missing log group create it, instead of going to the daemon's log.
     #[prost(bool, tag = "3")]
     pub require_log_groups: bool,
+    /// Address ranges and certificate identities that name no account are only for the management account.
+    #[prost(bool, tag = "4")]
+    pub isolate_accounts: bool,
+    /// Reserved sources are refused in any letter case.
+    #[prost(bool, tag = "5")]
+    pub reserve_sources: bool,
 }
 
 impl ClusterSettings {
     /// The settings with which a new cluster starts.
-    pub const OF_NEW_CLUSTER: Self =
-        Self { require_read_access: true, require_target_roles: false, require_log_groups: true };
+    pub const OF_NEW_CLUSTER: Self = Self {
+        require_read_access: true,
+        require_target_roles: false,
+        require_log_groups: true,
+        isolate_accounts: true,
+        reserve_sources: true,
+    };
+
+    /// Returns the settings that a new cluster has and these lack: the flag of `bascule cluster settings`, and what is
+    /// possible without it.
+    pub fn open(self) -> impl Iterator<Item = (&'static str, &'static str)> {
+        let all = [
+            (
+                self.require_read_access,
+                "--require-read-access",
+                "a user can route events without an Allow of their key",
+            ),
+            (
+                self.require_log_groups,
+                "--require-log-groups",
+                "events for a missing log group can reach the daemon's log",
+            ),
+            (
+                self.isolate_accounts,
+                "--isolate-accounts",
+                "every account can reach the private ranges that name no account, and claim any unused certificate identity",
+            ),
+            (self.reserve_sources, "--reserve-sources", "a caller can put events with a source such as `AWS.iam`"),
+        ];
+        all.into_iter().filter(|(is_on, ..)| !is_on).map(|(_, flag, gap)| (flag, gap))
+    }
 
     /// Returns the settings after an update.
     #[must_use]
@@ -28,6 +63,8 @@ impl ClusterSettings {
             require_read_access: update.require_read_access.unwrap_or(self.require_read_access),
             require_target_roles: update.require_target_roles.unwrap_or(self.require_target_roles),
             require_log_groups: update.require_log_groups.unwrap_or(self.require_log_groups),
+            isolate_accounts: update.isolate_accounts.unwrap_or(self.isolate_accounts),
+            reserve_sources: update.reserve_sources.unwrap_or(self.reserve_sources),
         }
     }
 }
@@ -44,4 +81,10 @@ pub struct UpdateClusterSettings {
     /// See [`ClusterSettings::require_log_groups`].
     #[prost(bool, optional, tag = "3")]
     pub require_log_groups: Option<bool>,
+    /// See [`ClusterSettings::isolate_accounts`].
+    #[prost(bool, optional, tag = "4")]
+    pub isolate_accounts: Option<bool>,
+    /// See [`ClusterSettings::reserve_sources`].
+    #[prost(bool, optional, tag = "5")]
+    pub reserve_sources: Option<bool>,
 }

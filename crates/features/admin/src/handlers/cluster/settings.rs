@@ -18,14 +18,39 @@ fn check_update(
     _: &Authorized,
     request: UpdateClusterSettingsRequest,
 ) -> Result<(UpdateClusterSettings, WriteOptions), Refusal> {
-    let UpdateClusterSettingsRequest { require_read_access, require_target_roles, require_log_groups, .. } = request;
-    let update = UpdateClusterSettings { require_read_access, require_target_roles, require_log_groups };
+    let UpdateClusterSettingsRequest {
+        require_read_access,
+        require_target_roles,
+        require_log_groups,
+        isolate_accounts,
+        reserve_sources,
+        ..
+    } = request;
+    let update = UpdateClusterSettings {
+        require_read_access,
+        require_target_roles,
+        require_log_groups,
+        isolate_accounts,
+        reserve_sources,
+    };
     Ok((update, request_fields::write_options(request.request_id, request.validate_only)?))
 }
 
 const fn to_api(settings: ClusterSettings) -> admin::ClusterSettings {
-    let ClusterSettings { require_read_access, require_target_roles, require_log_groups } = settings;
-    admin::ClusterSettings { require_read_access, require_target_roles, require_log_groups }
+    let ClusterSettings {
+        require_read_access,
+        require_target_roles,
+        require_log_groups,
+        isolate_accounts,
+        reserve_sources,
+    } = settings;
+    admin::ClusterSettings {
+        require_read_access,
+        require_target_roles,
+        require_log_groups,
+        isolate_accounts,
+        reserve_sources,
+    }
 }
 
 impl Handlers {

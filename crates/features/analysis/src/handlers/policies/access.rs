@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bascule_api::iam::v1::{
-    FindingType, ListAccessRequest, ListAccessResponse, ListFindingsRequest, ListFindingsResponse,
+    AccessFinding, FindingType, ListAccessRequest, ListAccessResponse, ListFindingsRequest, ListFindingsResponse,
 };
 use bascule_api::status::Refusal;
 use bascule_authz::EVENTS_SERVICE;
@@ -14,6 +14,7 @@ use bascule_authz::target_authz::PUT_EVENTS;
 use bascule_handlers::page::Page;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
+use bascule_permissions::operation::Operation;
 use bascule_policy::analysis::{Budget, Code, Finding};
 use bascule_policy::catalog;
 
@@ -72,6 +73,28 @@ fn by_calls(
     findings
 }
 
+/// Only the management account may read the cluster's settings.
+fn open_settings(account: &AccountAnalysis) -> Vec<AccessFinding> {
+    let cluster = account.view.cluster.as_ref().filter(|it| it.scope.account() == account.scope.account());
+    let open = cluster.into_iter().flat_map(|cluster| account.view.settings().open().map(move |it| (cluster, it)));
+    let each = open.map(|(cluster, (flag, gap))| {
+        let message = format!("{gap}; to prevent that, run `bascule cluster settings {flag} true`");
+        listing::to_api(&cluster.arn(), Finding::new(Code::OpenSetting, message, Vec::new()))
+    });
+    each.collect()
+}
+
+/// An external id lets its holder assume a role, so only a caller who may read the trust policy sees it.
+fn without_secrets(permit: &Authorized, mut findings: Vec<AccessFinding>) -> Vec<AccessFinding> {
+    for example in findings.iter_mut().flat_map(|finding| &mut finding.examples) {
+        let ids = example.context_entries.iter_mut().filter(|entry| entry.key.eq_ignore_ascii_case("sts:ExternalId"));
+        for entry in ids.filter(|_| !permit.may_read_events(Operation::GetRole, &example.resource_arn)) {
+            entry.values = vec!["[withheld]".to_owned()];
+        }
+    }
+    findings
+}
+
 impl Handlers {
     async fn handle_list_access(
         &self,
@@ -103,7 +126,7 @@ impl Handlers {
             Ok(())
         };
         let (findings, next_page_token) = self.findings_page(&page, fill).await?;
-        Ok(ListAccessResponse { findings, next_page_token })
+        Ok(ListAccessResponse { findings: without_secrets(&permit, findings), next_page_token })
     }
 
     async fn handle_list_findings(
@@ -113,6 +136,8 @@ impl Handlers {
         let (permit, (request, page)) = validated.into_parts();
         let account = self.account_analysis(&permit, request.allow_stale).await?;
         let (kind, arn) = (request.finding_type(), listing::own_arn(&account, "SubjectArn", &request.subject_arn)?);
+        let lists_settings = request.include_missing_policies && kind == FindingType::ExternalAccess && arn.is_empty();
+        let open = if lists_settings && request.page_token.is_empty() { open_settings(&account) } else { Vec::new() };
         let fill = move |listing: &mut Listing| -> Result<(), Refusal> {
             let log_policies = if kind == FindingType::Statements { account.log_policies() } else { Vec::new() };
             let subjects = account.subjects_with(&log_policies);
@@ -136,7 +161,7 @@ impl Handlers {
             Ok(())
         };
         let (findings, next_page_token) = self.findings_page(&page, fill).await?;
-        Ok(ListFindingsResponse { findings, next_page_token })
+        Ok(ListFindingsResponse { findings: without_secrets(&permit, [open, findings].concat()), next_page_token })
     }
 }
 

@@ -7,7 +7,9 @@ use serde_json::Value;
 use bascule_api::iam::v1::{PolicyTrialExample, PolicyTrialGroup, PolicyTrialResult, TryPolicyResponse};
 use bascule_api::reasons::Reason;
 use bascule_api::time::timestamp;
+use bascule_authz::Requirement;
 use bascule_authz::analysis::trial::{Change, PolicyTrial, RecordedCall, RecordedPermission};
+use bascule_ingress::audit::Needs;
 use bascule_ingress::audit_logs::MergedRecord;
 use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
@@ -105,15 +107,34 @@ fn changes(trial: &PolicyTrial, record: &Value, time: Millis) -> BTreeSet<(Chang
     }
     let principal = if call.principal.is_empty() { text(&who["origin"]) } else { call.principal };
     let account = |text: &str| AccountId::parse(text).ok();
-    let change = |(at, decision): (usize, &Value)| {
-        let (action, resource) = (text(&decision["action"]), text(&decision["resource"]));
+    let change = |(at, check): (usize, &Value)| {
+        let (action, resource) = (text(&check["action"]), text(&check["resource"]));
         // The record names the owner of the first resource. `*` otherwise belongs to the caller.
         let recipient = account(text(&record["recipientAccountId"])).filter(|_| at == 0);
         let owner = recipient.or(resource.split(':').nth(4).and_then(account)).or(account(text(&who["accountId"])))?;
-        let permission = RecordedPermission { action, resource, owner, was_allowed: decision["allowed"] == true };
+        let requirement = match check["needs"].as_str() {
+            None => Some(Requirement::Allow),
+            Some(needs) if needs == Needs::NoDeny.name() => Some(Requirement::NoDeny),
+            Some(needs) if needs == Needs::NoCallerDeny.name() => Some(Requirement::NoCallerDeny),
+            Some(_) => None,
+        };
+        let was_allowed = check["allowed"] != false;
+        let permission = RecordedPermission { action, resource, owner, was_allowed, requirement };
         Some((trial.change(&call, &permission), [principal, action, resource].map(str::to_owned)))
     };
-    decisions.iter().enumerate().filter_map(change).collect()
+    let further = more["furtherChecks"].as_array();
+    let (named, unnamed): (Vec<_>, Vec<_>) = further.into_iter().flatten().partition(|it| it["resource"].is_string());
+    let mut all: BTreeSet<_> = decisions.iter().chain(named).enumerate().filter_map(change).collect();
+    // Records of earlier releases list no further checks. A refused call stays refused whatever those are.
+    let is_unlisted = further.is_none() && !call.is_put && decisions.iter().all(|it| it["allowed"] == true);
+    let unnamed = unnamed.into_iter().map(|it| Some(text(&it["action"])).filter(|action| *action != "*"));
+    if all.iter().any(|(change, _)| *change != Change::Unrelated) {
+        for action in unnamed.chain(is_unlisted.then_some(None)) {
+            let names = [principal, action.unwrap_or_default(), ""].map(str::to_owned);
+            all.insert((trial.change_of_unrecorded(action), names));
+        }
+    }
+    all
 }
 
 fn recorded_call(record: &Value, time: Millis) -> RecordedCall<'_> {

@@ -39,7 +39,7 @@ impl Handlers {
         let mut response = PurgeDeadLettersResponse { control_index: view.index.0, ..Default::default() };
         let Some(table) = owner.table(&view, permit.account())? else { return Ok(response) };
         let (mut letters, cursor) = selection.next(&self.services, table.bus.uid, EXPIRE_LIMIT_ROWS).await?;
-        letters.retain(|letter| table.has(&letter.message));
+        letters.retain(|letter| table.has(&view, letter));
         response.next_token = selection.token(&self.services, &cursor);
         let Some(group) = letters.first().map(|letter| letter.group).filter(|_| !validate_only) else {
             return Ok(PurgeDeadLettersResponse { deleted_count: letters.len() as u32, ..response });

@@ -83,7 +83,7 @@ impl Handlers {
         let mut response = RedriveDeadLettersResponse { control_index: view.index.0, ..Default::default() };
         let Some(table) = input.owner.table(&view, permit.account())? else { return Ok(response) };
         let (letters, mut cursor) = input.selection.next(&self.services, table.bus.uid, REDRIVEN_LIMIT_LETTERS).await?;
-        let selected = letters.iter().filter(|letter| table.has(&letter.message));
+        let selected = letters.iter().filter(|letter| table.has(&view, letter));
         let lanes = selected.clone().filter_map(|letter| lane_for(&view, letter, &input.fallback_target_id));
         let mut denials = BTreeMap::new();
         for (uid, lane) in lanes.map(|lane| (lane.uid, lane)).collect::<BTreeMap<_, _>>() {

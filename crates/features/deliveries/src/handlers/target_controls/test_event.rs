@@ -80,6 +80,7 @@ impl Handlers {
     pub(super) async fn test_target(&self, validated: Validated<TestInput>) -> Result<TestTargetResponse, Refusal> {
         let (permit, TestInput { name, sample, validate_only }) = validated.into_parts();
         let (view, lane) = self.find_target(&permit, &name).await?;
+        view.check_source_spelling(&sample.source).map_err(invalid_sample)?;
         let id = self.services.put.new_event_id().map_err(|error| errors::write_error(&error))?;
         let scope = Services::cluster(&view)?.scope.of_account(permit.account());
         let text = envelope::render(&sample, id, &scope, self.services.clock.wall()).map_err(invalid_sample)?;

@@ -9,6 +9,7 @@ use bascule_api::iam::v1::{
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
+use bascule_api::v1::Warning;
 use bascule_handlers::page::Page;
 use bascule_handlers::request_fields as asked;
 use bascule_ingress::errors;
@@ -132,6 +133,21 @@ pub(super) fn check_attach(_: &Authorized, request: AttachControlPolicyRequest) 
     let node = OrganizationNode::parse("TargetId", &request.target_id).map_err(errors::fault)?.to_string();
     let kind = Kind::AttachControlPolicy(AttachControlPolicy { node: node.clone(), policy });
     Ok(IamChange::new(node, kind, asked::write_options(request.request_id, request.validate_only)?))
+}
+
+/// Warns if the root, unit or account `node` is or contains the management account.
+pub(super) fn spared_account(view: &View, node: &str) -> Option<Warning> {
+    let management = view.iam.organization()?.management;
+    let contains = view.iam.path(management)?.split('/').any(|it| it == node);
+    (contains || management.to_string() == node).then(|| Warning {
+        warning_code: "NOT_APPLIED".to_owned(),
+        subject: management.to_string(),
+        warning_message: format!(
+            "control policies do not apply to the management account {management}. To limit its users and resources, \
+             put the Deny into their own policies, or move them to a member account"
+        ),
+        ..Warning::default()
+    })
 }
 
 /// Also accepts a built-in policy that no longer exists in this build.

@@ -103,7 +103,9 @@ impl RequestHandler<DeleteControlPolicyRequest> for Handlers {
 impl RequestHandler<AttachControlPolicyRequest> for Handlers {
     fn handle(&self, request: Incoming<AttachControlPolicyRequest>) -> Answer<'_, AttachControlPolicyRequest> {
         let work = async |validated| {
-            Ok(AttachControlPolicyResponse { control_index: self.apply_iam_change(validated).await?.index() })
+            let result = self.apply_iam_change(validated).await?;
+            let warnings = control_policies::spared_account(&result.changed.view, &result.name).into_iter().collect();
+            Ok(AttachControlPolicyResponse { warnings, control_index: result.index() })
         };
         self.stack.run(request, control_policies::check_attach, work)
     }
