@@ -164,3 +164,22 @@ def test_findings_quote_no_condition_and_blame_no_key_for_another_account(node):
     eventually(has_both)
     assert "sts:ExternalId" in found["PublicAccess"]["evidence"]["conditionKeys"] and CANARY not in json.dumps(found)
     assert "RepeatedDenials" not in found and "accessKeyId" not in found["RepeatedDenialsInOtherAccount"]
+
+
+def test_deleting_a_bus_does_not_lift_a_deny_by_tag(node):
+    node.bascule("bus", "create", tagged := unique(), "--tag", "class=secret")
+    node.bascule("bus", "create", plain := unique())
+    by_tag = deny("bascule:TailEvents", Condition={"StringEquals": {"aws:ResourceTag/class": "secret"}})
+    events = node.client(
+        "events", node.user(ALL, by_tag, deny("bascule:TailEvents", arn(node, "events", f"*/{plain}")))
+    )
+    with pytest.raises(ClientError, match="bascule:TailEvents"):
+        events.delete_event_bus(Name=tagged)
+    events.delete_event_bus(Name=plain)
+
+
+def test_a_deny_of_the_queue_service_is_not_called_ineffective(node):
+    node.bascule("queue", "create", name := unique())
+    statement = deny("sqs:SendMessage", arn(node, "sqs", name), Principal={"Service": "sqs.amazonaws.com"})
+    node.bascule("queue", "policy", "put", name, "--document", policy(statement))
+    assert name not in run(node, "", "analyze statements").stdout

@@ -157,11 +157,12 @@ def test_a_denied_connection_keeps_its_login(node):
         getattr(node.client("events", node.user(ALL | {"Action": "events:*"})), call)(Name="keyed")
 
 
-def test_quarantine_needs_read_access(node):
+def test_a_validator_needs_read_access(node):
     bus = node.client("events").create_event_bus(Name="checked")["EventBusArn"]
     user = cli(node, ALL, deny(TAIL, bus))
     assert TAIL in user("validator create v --bus checked --mode quarantine")
-    assert not user("validator create v --bus checked --mode reject")
+    assert TAIL in user("validator create v --bus checked --mode reject")
+    node.bascule("validator", "create", "v", "--bus", "checked", "--mode", "reject")
     assert TAIL in user("validator update v --mode quarantine")
     node.bascule("validator", "update", "v", "--mode", "quarantine")
     assert TAIL in user("validator update v --source shop")

@@ -37,19 +37,17 @@ def usage(node):
     return eventually(complete)
 
 
-def schedule_now(node, queue_arn):
+def schedule_later(node, queue_arn):
     def policy(**statement):
         return json.dumps({"Version": "2012-10-17", "Statement": [{"Effect": "Allow", **statement}]})
 
     iam, trust = node.client("iam"), policy(Principal={"Service": "scheduler.amazonaws.com"}, Action="sts:AssumeRole")
     role = iam.create_role(RoleName="r", AssumeRolePolicyDocument=trust)["Role"]["Arn"]
     iam.put_role_policy(RoleName="r", PolicyName="p", PolicyDocument=policy(Action="*", Resource="*"))
-    node.client("scheduler").create_schedule(
-        Name="s",
-        ScheduleExpression="rate(1 hour)",
-        FlexibleTimeWindow={"Mode": "OFF"},
-        Target={"Arn": queue_arn, "RoleArn": role, "Input": "due"},
-    )
+    schedule = {"Name": "s", "ScheduleExpression": "at(2100-01-01T00:00:00)", "FlexibleTimeWindow": {"Mode": "OFF"}}
+    schedule["Target"] = {"Arn": queue_arn, "RoleArn": role, "Input": "due"}
+    node.client("scheduler").create_schedule(**schedule)
+    return schedule
 
 
 def test_no_entrance_stores_more_for_a_full_account(node, source):
@@ -60,11 +58,16 @@ def test_no_entrance_stores_more_for_a_full_account(node, source):
     lines = [{"timestamp": int(time.time() * 1000), "message": "x"}]
     logs.put_log_events(**stream, logEvents=lines)
     assert source.send(payload(1)).status == 200
+    scheduler, schedule = node.client("scheduler"), schedule_later(node, f"arn:aws:sqs:us-east-1:{ACCOUNT}:q")
     node.bascule("quota", "set", ACCOUNT, "--stored-bytes", "1")
     before = usage(node)
     assert (before["LogGroupBytes"], before["DeduplicationBytes"]) == (129, 128)
 
-    schedule_now(node, f"arn:aws:sqs:us-east-1:{ACCOUNT}:q")
+    with refused("ServiceQuotaExceededException", "`StoredBytes`"):
+        scheduler.create_schedule(**schedule | {"Name": "other"})
+    scheduler.update_schedule(
+        **schedule | {"ScheduleExpression": time.strftime("at(%Y-%m-%dT%H:%M:%S)", time.gmtime())}
+    )
     node.bascule("replay", "start", "again", "--archive", "all", "--all")
     eventually(lambda: "`StoredBytes`" in json.dumps(node.bascule("replay", "describe", "again")))
     (result,) = events.put_events(Entries=[ENTRY])["Entries"]
@@ -75,7 +78,8 @@ def test_no_entrance_stores_more_for_a_full_account(node, source):
     with refused("LimitExceededException", "`StoredBytes`"):
         logs.put_log_events(**stream, logEvents=lines)
     assert source.send(payload(2)).status == 503
-    assert usage(node)["StoredBytes"] == before["StoredBytes"]
+    after = usage(node)
+    assert after["StoredBytes"] - after["DefinitionBytes"] == before["StoredBytes"] - before["DefinitionBytes"]
 
     node.bascule("quota", "set", ACCOUNT, "--stored-bytes", "0")
     assert eventually(lambda: sqs.receive_message(QueueUrl=url).get("Messages"), 90)[0]["Body"] == "due"

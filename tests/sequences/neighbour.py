@@ -87,7 +87,7 @@ class Neighbourhood:
         wait_until("the key is gone", lambda: "DESTROYED" in str(describe("DescribeEncryptionKey", name="neighbour")))
 
     def _fill(self) -> None:
-        """The neighbour is at its quota, while the victim puts twice its own quota for it."""
+        """The neighbour is at its quota, while the victim puts twice its own quota for it. Then it leaves."""
         self.neighbour.must("SendMessage", queue_name=NEIGHBOUR.name, entries=[{"body": "x" * 2_000}])
         self.management.must("UpdateAccountQuotas", account_id=NEIGHBOUR.account, stored_bytes=1_000)
         for _ in range(16):
@@ -96,6 +96,13 @@ class Neighbourhood:
             if not _within_tries(self.victim, self.management, event):
                 self.harms.add("the neighbour's quota stops the victim's bus")
                 return
+        self.neighbour.must("DeleteQueuePolicy", queue_name=NEIGHBOUR.name)
+        self.neighbour.must("DeleteQueue", queue_name=NEIGHBOUR.name)
+        self.neighbour.must("DeleteRolePolicy", role_name=NEIGHBOUR.name, policy_name="rights")
+        for _ in range(20):
+            self.management.must("DescribeQuotaUsage", all_accounts=True)
+        if not _within_tries(self.victim, self.management, entry(VICTIM.name, "")):
+            self.harms.add("the neighbour's departure stops the victim's bus")
 
 
 def _within_tries(victim: Client, management: Client, event: Json) -> bool:

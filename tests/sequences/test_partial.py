@@ -64,6 +64,7 @@ def test_every_deny_in_the_manual_has_a_proof_here():
     assert {page: len(it) for page, it in recommended().items()} == {
         "read-access.md": 5,
         "entrances.md": 1,
+        "permissions.md": 2,
         "authorization.md": 1,
     }
 
@@ -87,6 +88,13 @@ def test_the_manuals_denies_of_reading_and_entering_hold(node):
 def test_the_manuals_deny_of_a_key_holds(node):
     scenario = PartialScenario(node, [it for it in reading_denies() if it["Action"] == "kms:Decrypt"] + [SCHEDULES])
     require_none(scenario, run(scenario, FIRST_SEED + 200))
+
+
+def test_the_manuals_denies_of_the_operator_policy_hold(node):
+    """They name every resource. Here they name the owner's, so that the caller has somewhere to send events."""
+    statements = [it | {"Resource": f"arn:aws:*:*:*:*{VAULT.name}*"} for it in recommended()["permissions.md"]]
+    scenario = PartialScenario(node, statements)
+    require_none(scenario, run(scenario, FIRST_SEED + 300))
 
 
 def test_the_manuals_deny_of_identities_holds(node):

@@ -18,6 +18,7 @@ use bascule_model::policy::PolicyKind;
 use bascule_model::time::Millis;
 use bascule_policy::analysis::{self, Answer, Attachment, Budget, Code, DELIVERY_ACTIONS, Document, Finding, Space};
 use bascule_policy::request::ContextPair;
+use bascule_policy::request::Values;
 use bascule_policy::{DocumentKind, Layers};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::level::resources::ResourceLevels;
@@ -144,7 +145,10 @@ impl AccountAnalysis {
     /// Whether the request shows stored events whose origin a `Deny` keeps from the caller.
     fn is_denied_origin(&self, caller: &Caller, read: &AuthzRequest<'_>, budget: &mut Budget) -> bool {
         let origin = payload_read::origin_of(&self.view, read).filter(|_| self.view.has(Feature::DenyCoversCopies));
-        let is_denied = |it: &AuthzRequest<'_>| self.is_always_denied(caller, it, budget);
+        // A call that shows the events has neither key. An empty list tells the analyzer that it cannot choose one.
+        let keys = ["bascule:ExistingTargetsOnly", "bascule:ReadFor"].map(|key| (key, Values::Many(&[])));
+        let is_denied =
+            |it: &AuthzRequest<'_>| self.is_always_denied(caller, &AuthzRequest { keys: &keys, ..*it }, budget);
         origin.and_then(|origin| payload_read::ask(&self.view, read, origin, is_denied)).unwrap_or(false)
     }
 

@@ -67,7 +67,7 @@ pub fn check(
     }
     key.map_or(Ok(()), |key| {
         key_use::ask(view, request, (key_use::DECRYPT, key), |decrypt| {
-            require(view, caller, decrypt, Requirement::NoDeny, observe).map_err(|denial| explained(denial, decrypt))
+            require(view, caller, decrypt, Requirement::NoDeny, observe)
         })
     })
 }

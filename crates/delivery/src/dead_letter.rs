@@ -12,6 +12,7 @@ use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_routing::event_text::{ERROR_MESSAGE, EventText};
+use bascule_routing::quotas::GUEST_ATTRIBUTE;
 use bascule_statemachine::codec::shard::{Attribute, DeadLetter};
 use bascule_statemachine::level::Feature;
 use bascule_view::{Lane, View};
@@ -36,6 +37,11 @@ pub(crate) fn build_dead_letter(
             say("RULE_ARN", arn.to_string());
         }
         say("TARGET_ARN", lane.target.arn.to_string());
+        let guest = target_authz::acting_account(view, lane);
+        let is_of_guest = view.bus_by_uid(lane.bus).is_some_and(|bus| bus.account != guest);
+        if is_of_guest && queue.is_none() && view.has(Feature::ReceiversOwnDeliveries) {
+            say(GUEST_ATTRIBUTE, guest.to_string());
+        }
     }
     say("ERROR_CODE", dead.code.as_str().to_owned());
     say(ERROR_MESSAGE, EventText::of_stored(&dead.message).stored());

@@ -328,7 +328,7 @@ impl RequestScope {
     }
 
     /// An encryption key by ARN, or by its name in `account`.
-    pub(super) fn encryption_key(&self, account: AccountId, text: &str) -> NamedResource {
+    pub fn encryption_key(&self, account: AccountId, text: &str) -> NamedResource {
         let named = |name| arn(&self.scope.of_account(account), "kms", &format!("key/{name}"));
         let text = arn_safe_name(text, Slashes::None).map_or_else(|| text.to_owned(), named);
         self.by_arn_of_kind(&text, |arn| arn.service() == "kms" && arn.resource().starts_with("key/"))

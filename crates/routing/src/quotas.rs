@@ -26,6 +26,9 @@ use bascule_view::View;
 
 use rate::Rate;
 
+/// The attribute of a dead letter in a bus's table that names the other account which had put its target. Such a letter
+/// never counts against the quota of the bus's account.
+pub const GUEST_ATTRIBUTE: &str = "PUT_BY";
 /// Work within an account goes on until it stores this many times its limit.
 const OWN_WORK_FACTOR: u64 = 2;
 

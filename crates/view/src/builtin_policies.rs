@@ -73,7 +73,7 @@ static ALL: &[BuiltinPolicy] = &[
     BuiltinPolicy {
         kind: PolicyKind::Identity,
         name: "BasculeOperator",
-        description: "Watches, pauses, resumes, redrives and replays deliveries. Denies reading events, whatever other policies allow.",
+        description: "Watches, pauses, resumes and redrives deliveries, and replays archives to buses that take its events. Denies reading events, whatever other policies allow.",
         document: r#"{"Version":"2012-10-17","Statement":[
             {"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListDeadLetterSourceQueues","scheduler:List*","scheduler:GetScheduleGroup","bascule:Describe*","bascule:ListAlarms","bascule:ListMetrics","bascule:GetMetricData","bascule:ReadEventHistory","bascule:ListBlockedKeys","bascule:CheckTargetHealth"],"Resource":"*"},
             {"Sid":"Operate","Effect":"Allow","Action":["events:EnableRule","events:DisableRule","events:StartReplay","events:CancelReplay","bascule:PauseReplay","bascule:ResumeReplay","bascule:PauseTarget","bascule:ResumeTarget","bascule:UnblockKey","bascule:RedriveDeadLetters"],"Resource":"*"},

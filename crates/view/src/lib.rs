@@ -22,6 +22,7 @@ pub mod limits;
 pub mod log_groups;
 mod lookup;
 pub mod membership;
+pub mod open_settings;
 pub mod persistent;
 pub mod regions;
 pub mod replay;

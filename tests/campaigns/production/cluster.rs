@@ -123,6 +123,8 @@ impl Cluster {
         let folder = tempfile::Builder::new().prefix("bascule-production-").tempdir()?;
         let mut plan = Plan { ways: Ways::Straight, binary: arguments.daemon.clone(), ..Plan::zones(super::NODES) };
         plan.environment.push(hung_disk::environment(folder.path())?);
+        // Member accounts deliver to the receivers too.
+        plan = plan.set("delivery.allow_private=127.0.0.0/8 account=*");
         if let Some(bug) = bug {
             let binary = std::env::var_os(PLANTED_ENV)
                 .context("run `./x campaign production --planted`, which builds the daemon")?;

@@ -397,8 +397,15 @@ fn copies_and_fields() -> Vec<Row> {
             "events:PutEvents",
             call!(v1::UpdateWebhookSourceRequest { name: "w", detail_type_from: text("$.card") }),
         ),
+        NoDeny(READ, "logs:PutLogEvents", log("steps", v1::LogDetail::None)),
         Free(purge, retention(14 * day)),
         NoDeny(purge, "", retention(day)),
+        Given(call!(v1::CreateQueueRequest { name: "letters" })),
+        NoDeny(
+            ("sqs:DeleteMessage", "sqs:mine"),
+            "sqs:SendMessage",
+            call!(v1::UpdateQueueRequest { queue_name: "mine", redrive_policy: redrive("sqs:letters", 1) }),
+        ),
         Given(call!(v1::CreateLogGroupRequest { name: "g" })),
         NoDeny(
             ("logs:DeleteLogGroup", "logs:log-group:g"),

@@ -70,14 +70,16 @@ async fn a_login_survives_the_loss_of_its_node_and_still_ends() -> Outcome {
     await_buses(&early_on_2).await?;
     log_out(&early).await?;
     await_out(&early_on_2).await?;
-    let (ada, ada_on_3) = (ada.at_node_of(&second).await?, ada.at_node_of(&third).await?);
-    let (of_role, late_on_3) = (of_role.at_node_of(&second).await?, late.at_node_of(&third).await?);
-    let late = late.at_node_of(&second).await?;
-
     // Node 2 forgets what it has learned from the audit log of node 1.
     nodes.node_mut(2)?.kill9()?;
     nodes.node_mut(2)?.start_again()?;
     nodes.whole(WAIT_TIMEOUT * 2).await?;
+    let second = nodes.client(2).await?;
+    let early_on_2 = early.at_node_of(&second).await?;
+    let (ada, ada_on_3) = (ada.at_node_of(&second).await?, ada.at_node_of(&third).await?);
+    let (of_role, late_on_3) = (of_role.at_node_of(&second).await?, late.at_node_of(&third).await?);
+    let late = late.at_node_of(&second).await?;
+
     nodes.node_mut(1)?.kill9()?;
     ensure_needs_both(&ada, &late).await?;
     for browser in [&ada, &of_role, &late, &late_on_3] {

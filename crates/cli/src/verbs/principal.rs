@@ -16,8 +16,8 @@ use bascule_model::name::PolicyName;
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
-/// The name prefix of built-in identity policies.
-const BUILTIN_PREFIX: &str = "Bascule";
+/// How the names of built-in identity policies start.
+const BUILTIN_PREFIXES: [&str; 3] = ["Bascule", "Amazon", "AWS"];
 
 /// The policy to attach or detach.
 #[derive(Debug, Args)]
@@ -89,12 +89,12 @@ pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
     if text.starts_with("arn:") {
         return Ok(text.to_owned());
     }
-    if text.starts_with(BUILTIN_PREFIX) && PolicyName::parse(text).is_ok() {
+    if BUILTIN_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) && PolicyName::parse(text).is_ok() {
         return Ok(format!("arn:aws:iam::aws:policy/{text}"));
     }
     let problem = format!(
-        "`{text}` is neither an ARN nor a built-in policy name (those start with `{BUILTIN_PREFIX}`); see `bascule \
-         policy list`"
+        "`{text}` is neither an ARN nor a built-in policy name (those start with `Bascule`, `Amazon` or `AWS`); see \
+         `bascule policy list`"
     );
     Err(Error::Argument { flag, problem })
 }

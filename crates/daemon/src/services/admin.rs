@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use bascule_api::reasons::Reason;
 use bascule_ingress::audit::Auditor;
 use bascule_pki::revoked::parse_serial;
+use bascule_view::open_settings;
 
 use bascule_targets::role_tokens::documents::{DISCOVERY_PATH, KEYS_PATH};
 
@@ -136,7 +137,10 @@ async fn archives(State(admin): State<Admin>) -> Response {
 /// Lists the flags of the cluster's security settings that are off, for `basculed doctor`.
 async fn settings(State(admin): State<Admin>) -> Response {
     match admin.readiness.view().filter(|view| view.cluster.is_some()) {
-        Some(view) => view.settings().open().map(|(flag, _)| [flag, "\n"].concat()).collect::<String>().into_response(),
+        Some(view) => open_settings::of(view.settings())
+            .map(|(flag, _)| [flag, "\n"].concat())
+            .collect::<String>()
+            .into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response(),
     }
 }

@@ -17,7 +17,8 @@ const POLICY_OPERATIONS: &str = "PutPermission RemovePermission PutQueuePolicy D
     DeleteUserPolicy AttachUserPolicy DetachUserPolicy SetUserIdentities PutRolePolicy DeleteRolePolicy AttachRolePolicy
     DetachRolePolicy CreatePolicy DeletePolicy CreatePolicyVersion SetDefaultPolicyVersion CreateControlPolicy
     UpdateControlPolicy DeleteControlPolicy AttachControlPolicy DetachControlPolicy MoveAccount UpdateAccountSettings
-    UpdateAssumeRolePolicy PutResourcePolicy DeleteResourcePolicy";
+    UpdateAssumeRolePolicy PutResourcePolicy DeleteResourcePolicy AddQueuePermission RemoveQueuePermission
+    CreateLogPolicy UpdateLogPolicy DeleteLogPolicy PutRegistryPolicy DeleteRegistryPolicy";
 /// Any other operation changes a policy if it has one of these parameters.
 const POLICY_PARAMETERS: [&str; 3] = ["policy", "assumeRolePolicyDocument", "permissionsBoundary"];
 
@@ -188,7 +189,7 @@ mod tests {
 
     #[test]
     fn only_denials_of_known_callers_and_applied_changes_count() {
-        let denied = by_user("PutEvents", "ACCESS_DENIED");
+        let denied = Record { account: Some(1), ..by_user("PutEvents", "ACCESS_DENIED") };
         let applied = |name| Record { applied: Some(Applied { group: 0, index: 9 }), ..by_user(name, "") };
         let unverified = Identity { access_key_id: "K", account: Some(1), ..Identity::default() };
         let policy = Some((Meaning::Change("PolicyChanged", Severity::Low), 2));
@@ -196,6 +197,7 @@ mod tests {
         assert_eq!(call(&created).unwrap().changed_key, "N");
         for (record, expected) in [
             (denied.clone(), Some((Meaning::Denied(1), 1))),
+            (by_user("PutEvents", "ACCESS_DENIED"), Some((Meaning::DeniedElsewhere(1), 1))),
             (Record { count: 70, ..denied.clone() }, Some((Meaning::Denied(70), 1))),
             (Record { identity: unverified, ..denied.clone() }, None),
             (Record { listener: RESPONSE_LISTENER, ..denied }, None),
@@ -220,5 +222,15 @@ mod tests {
         let denied = call(&by_user("PutEvents", "ACCESS_DENIED")).unwrap();
         assert_eq!(denied.caller_key, "K");
         assert_eq!(denied.resolve(&View::default()).caller_key, "");
+    }
+
+    #[test]
+    fn every_operation_on_a_policy_makes_a_finding() {
+        // These change no policy that is in force.
+        let others = ["TagPolicy", "UntagPolicy", "DeletePolicyVersion"];
+        let changes = bascule_policy::catalog::Operation::ALL.iter().filter(|it| it.changes()).map(|it| it.name());
+        for name in changes.filter(|it| (it.contains("Policy") || it.contains("Permission")) && !others.contains(it)) {
+            assert!(POLICY_OPERATIONS.split_ascii_whitespace().any(|it| it == name), "{name}");
+        }
     }
 }

@@ -1,27 +1,27 @@
 //! Finds what a bus stores only for other accounts, so that it counts against their quotas and not the bus's.
 //!
+//! In: the tables of a shard, and the view.
+//! Out: bytes by the account of the bus, and by the account that they wait for.
+//! Never: a write, or more than a bounded read in one round.
+//!
 //! Rows do not say who they wait for, so a leader reads them: the newest first, and some of the others in each round.
 //! The result for a large backlog can therefore be some minutes old. Rows that were not read yet never stop a bus.
 
-use std::collections::btree_map::Entry;
+mod payers;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
-use bascule_authz::target_authz::{self, DeliveryPermission, PUT_EVENTS, SEND_MESSAGE};
-use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
-use bascule_model::uid::{Sequence, Uid};
+use bascule_model::uid::Uid;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::tables::Read;
-use bascule_statemachine::shard::stored::StoredMessage;
-use bascule_statemachine::shard::{Error, read, usage};
-use bascule_view::{Lane, View};
+use bascule_statemachine::shard::{Error, read};
+use bascule_view::View;
 
 use crate::limits::{SUBSCRIBER_CHUNK_ROWS, SUBSCRIBER_ROUND_LIMIT_BYTES};
-
-/// The error code of a delivery that failed because its receiver was full.
-const RECEIVER_FULL: &str = "RESOURCE_LIMIT_EXCEEDED";
+use payers::{Payers, Standing};
 
 /// Bytes that the buses of one account store for others.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -37,9 +37,10 @@ pub(crate) struct Moved {
 }
 
 impl Moved {
-    fn add(&mut self, owner: AccountId, payers: &BTreeSet<AccountId>, bytes: u64) {
-        *if payers.is_empty() { &mut self.kept } else { &mut self.from }.entry(owner).or_default() += bytes;
-        payers.iter().for_each(|payer| *self.to.entry(*payer).or_default() += bytes);
+    /// `others` has the payer, if any, of each other account's target that the row waits for. It is empty for the owner's.
+    fn add(&mut self, owner: AccountId, others: &BTreeSet<Option<AccountId>>, bytes: u64) {
+        *if others.is_empty() { &mut self.kept } else { &mut self.from }.entry(owner).or_default() += bytes;
+        others.iter().flatten().for_each(|payer| *self.to.entry(*payer).or_default() += bytes);
     }
 }
 
@@ -85,23 +86,31 @@ impl Sweep {
     }
 }
 
-/// What is known of one shard group: of its events under `None`, and of the dead letters of each bus.
+/// The targets that lead to another account. All groups of a round share them.
+pub(crate) type Standings = OnceLock<BTreeMap<Uid, Standing>>;
+
+/// What is known of one shard group.
 #[derive(Default)]
-pub(crate) struct Subscribers(BTreeMap<Option<Uid>, Sweep>);
+pub(crate) struct Subscribers {
+    /// Of its events under `None`, and of the dead letters of each bus.
+    sweeps: BTreeMap<Option<Uid>, Sweep>,
+    payers: Payers,
+}
 
 impl Subscribers {
-    /// Reads some more rows, and returns the sums. All groups of a round share `payers`.
+    /// Reads some more rows, and returns the sums.
     pub(crate) fn advance(
         &mut self,
         rows: &dyn Read,
         view: &View,
-        payers: &OnceLock<Payers>,
+        standings: &Standings,
         now: Millis,
     ) -> Result<Moved, Error> {
         if !view.has(Feature::ReceiversOwnDeliveries) || view.iam.account_count() < 2 {
             return Ok(Moved::default());
         }
-        let payers = payers.get_or_init(|| Payers::of(view, now));
+        self.payers.update(rows, standings.get_or_init(|| payers::standings(view, now)))?;
+        let payers = &self.payers;
         let bus_of = |lane: &Uid| view.bus_by_uid(view.lane(*lane)?.bus);
         let waiting = if payers.0.is_empty() { BTreeSet::new() } else { read::targets_with_backlog(rows)? };
         let owners = waiting.iter().filter(|lane| payers.0.contains_key(lane)).filter_map(bus_of);
@@ -114,10 +123,10 @@ impl Subscribers {
             tables.extend((read::counts(rows, bus)?.held > 0).then(|| (Some(bus), BTreeSet::from([account]))));
         }
         tables.retain(|_, owners| !owners.is_empty());
-        self.0.retain(|table, _| tables.contains_key(table));
+        self.sweeps.retain(|table, _| tables.contains_key(table));
         let mut sum = Moved::default();
         for (table, owners) in tables {
-            let sweep = self.0.entry(table).or_default();
+            let sweep = self.sweeps.entry(table).or_default();
             let is_finished = sweep.advance(&|from| match table {
                 None => payers.events(rows, view, from),
                 Some(bus) => payers.dead_letters(rows, view, bus, from),
@@ -135,88 +144,6 @@ impl Subscribers {
     }
 }
 
-/// The targets whose backlog counts for another account than that of their bus.
-pub(crate) struct Payers(BTreeMap<Uid, AccountId>);
-
-impl Payers {
-    fn of(view: &View, now: Millis) -> Self {
-        let each = view.every_bus().flat_map(|bus| {
-            let lanes = bus.rules.values().flat_map(|rule| rule.targets.values());
-            lanes.filter_map(move |lane| Some((lane.uid, payer(view, lane, bus.account, now)?)))
-        });
-        Self(each.collect())
-    }
-
-    fn events(&self, rows: &dyn Read, view: &View, from: u64) -> Result<Chunk, Error> {
-        let (mut chunk, mut oldest) = (Chunk::default(), BTreeMap::new());
-        for (sequence, event, bytes) in usage::events_from(rows, from, SUBSCRIBER_CHUNK_ROWS)? {
-            (chunk.last, chunk.rows, chunk.bytes) = (Some(sequence.0), chunk.rows + 1, chunk.bytes + bytes);
-            let rules = event.stamp.rules.iter().filter_map(|rule| view.rule(Uid(*rule)));
-            let lanes = rules.flat_map(|rule| rule.targets.values()).filter(|it| it.created_at <= event.stamped_at());
-            let (ordered, others): (Vec<_>, Vec<_>) = lanes.partition(|lane| lane.target.is_ordered());
-            let Some(bus) = view.bus_by_uid(event.bus) else { continue };
-            let others: Vec<Uid> = others.iter().map(|lane| lane.uid).collect();
-            let mut pending = Vec::from_iter(read::pending_targets(rows, sequence, &event, &others)?.into_keys());
-            // An event that waits behind another of its key has no reference. So it counts if an older one waits.
-            for lane in ordered {
-                let first = match oldest.entry(lane.uid) {
-                    Entry::Occupied(known) => *known.get(),
-                    Entry::Vacant(new) => *new.insert(read::first_of_backlog(rows, lane.uid, Sequence(0))?),
-                };
-                pending.extend(first.filter(|first| *first <= sequence).map(|_| lane.uid));
-            }
-            let payers: Option<BTreeSet<_>> = pending.iter().map(|uid| self.0.get(uid).copied()).collect();
-            chunk.moved.add(bus.account, &payers.unwrap_or_default(), bytes);
-        }
-        Ok(chunk)
-    }
-
-    fn dead_letters(&self, rows: &dyn Read, view: &View, bus: Uid, from: u64) -> Result<Chunk, Error> {
-        let (mut chunk, after) = (Chunk::default(), (Sequence(from.saturating_sub(1)), Uid(u64::MAX)));
-        let owner = view.bus_by_uid(bus).map(|bus| bus.account).unwrap_or_default();
-        let mut letters = read::dead_letters(rows, bus, after, SUBSCRIBER_CHUNK_ROWS)?;
-        // The next chunk starts with the next event, so this one takes all letters of its last.
-        while let Some((last, target, _)) = letters.last().filter(|_| letters.len() >= SUBSCRIBER_CHUNK_ROWS) {
-            let mut more = read::dead_letters(rows, bus, (*last, *target), SUBSCRIBER_CHUNK_ROWS)?;
-            more.retain(|(sequence, ..)| sequence == last);
-            if more.is_empty() {
-                break;
-            }
-            letters.extend(more);
-        }
-        for (sequence, target, letter) in letters {
-            let bytes = letter.counted_bytes() as u64;
-            (chunk.last, chunk.rows, chunk.bytes) = (Some(sequence.0), chunk.rows + 1, chunk.bytes + bytes);
-            let guest = view.lane(target).map(|lane| target_authz::acting_account(view, lane));
-            let payer = guest.into_iter().chain(full_receiver(view, &letter)).find(|it| *it != owner);
-            chunk.moved.add(owner, &payer.into_iter().collect(), bytes);
-        }
-        Ok(chunk)
-    }
-}
-
-/// Returns the account that had no room for the event. Any other failure of the owner's target is the owner's to purge.
-fn full_receiver(view: &View, letter: &StoredMessage) -> Option<AccountId> {
-    let attribute = |name: &str| letter.attributes().find_map(|(key, value)| (key == name).then_some(value));
-    attribute("ERROR_CODE").filter(|code| *code == RECEIVER_FULL)?;
-    view.account_here(&Arn::parse("Arn", attribute("TARGET_ARN")?).ok()?).filter(|it| view.iam.account(*it).is_some())
-}
-
-/// Returns the account that has put the target on another's bus, or that lets it deliver. An owner that pauses its own
-/// target, or lacks the permission, pays itself.
-fn payer(view: &View, lane: &Lane, owner: AccountId, now: Millis) -> Option<AccountId> {
-    let guest = target_authz::acting_account(view, lane);
-    if guest != owner {
-        return Some(guest);
-    }
-    let arn = lane.target.local_arn().filter(|arn| arn.account() != Some(owner) && !lane.paused)?;
-    let (receiver, action) = match view.queue_of(arn) {
-        Some(queue) => (queue.account, SEND_MESSAGE),
-        None => (view.bus_of(arn)?.account, PUT_EVENTS),
-    };
-    (!matches!(target_authz::permission(view, lane, action, now), DeliveryPermission::Never(_))).then_some(receiver)
-}
-
 #[cfg(test)]
 mod tests {
     use std::ops::Range;
@@ -229,7 +156,7 @@ mod tests {
         let read = |from: u64| {
             let found = stored.clone().filter(|it| *it >= from).take(SUBSCRIBER_CHUNK_ROWS);
             let (rows, mut moved) = (found.clone().count(), Moved::default());
-            moved.add(account, &BTreeSet::from([account]), rows as u64);
+            moved.add(account, &BTreeSet::from([Some(account)]), rows as u64);
             Ok(Chunk { moved, last: found.last(), rows, bytes: (rows as u64) << 20 })
         };
         sweep.advance(&read).unwrap();

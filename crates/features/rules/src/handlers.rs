@@ -34,6 +34,7 @@ use bascule_pattern::{Event, Pattern};
 use bascule_permissions::limits::PATTERN_LIMIT_BYTES;
 use bascule_statemachine::codec::control::{self, Kind};
 use bascule_statemachine::level::Feature;
+use bascule_view::{Bus, View};
 
 use crate::Handlers;
 use crate::handlers::bus_loops::LoopSearch;
@@ -161,6 +162,18 @@ fn to_api(view: &bascule_view::View, bus: &bascule_view::Bus, rule: &bascule_vie
     })
 }
 
+/// Keeps a tenth of a bus's rules for its owner, so that subscribers cannot use up the quota.
+fn check_guest_rules(view: &View, bus: &Bus, quota: u32) -> Result<(), Refusal> {
+    let (count, limit) = (
+        bus.rules.values().filter(|it| it.creator != bus.account).count() as u64,
+        u64::from(quota - quota.div_ceil(10)),
+    );
+    if count >= limit && view.has(Feature::ReceiversOwnDeliveries) {
+        return Err(errors::fault(Fault::limit("rules of other accounts on an event bus", count + 1, limit)));
+    }
+    Ok(())
+}
+
 impl Handlers {
     async fn handle_put_rule(&self, validated: Validated<PutRuleInput>) -> Result<PutRuleResponse, Refusal> {
         let (permit, PutRuleInput { rule, bus, tags, write_options }) = validated.into_parts();
@@ -182,6 +195,11 @@ impl Handlers {
         // Older nodes assume that the bus's account created the rule.
         let foreign = permit.caller_account() != permit.account() && cluster.has(Feature::RuleCreators);
         let creator = foreign.then(|| permit.caller_account().number());
+        if let Some(stored) =
+            view.bus(permit.account(), bus).filter(|it| foreign && !it.rules.contains_key(rule.name.as_str()))
+        {
+            check_guest_rules(&view, stored, cluster.quotas.bus_rules)?;
+        }
         let state = match rule.state {
             rule::RuleState::Enabled => control::RuleState::Enabled,
             rule::RuleState::Disabled => control::RuleState::Disabled,

@@ -206,7 +206,9 @@ impl Authorized {
     /// # Errors
     /// Fails if the caller is denied `kms:Decrypt` on it.
     pub fn authorize_message_key(&self, key: &EncryptionKey) -> Result<(), Refusal> {
-        self.check_payload((Origin::Queue, Some(key)), audit::note_decision)
+        let scope = self.authority.snapshot(&self.authenticated)?.request_scope();
+        let decrypt = Access::to("kms:Decrypt", scope.encryption_key(key.account, &key.name));
+        self.check_payload((Origin::Queue, Some(key)), &decrypt, audit::note_decision)
     }
 
     /// Checks that the caller may see a payload from `origin`. Nothing is recorded.
@@ -214,7 +216,7 @@ impl Authorized {
     /// # Errors
     /// Fails if the caller is denied reading that bus or schedule.
     pub fn check_origin(&self, origin: Origin<'_>) -> Result<(), Refusal> {
-        self.check_payload((origin, None), |_, _| {})
+        self.check_payload((origin, None), &self.accesses.first, |_, _| {})
     }
 
     /// Like [`Authorized::check_origin`], and records the decision.
@@ -222,15 +224,21 @@ impl Authorized {
     /// # Errors
     /// Fails if the caller is denied reading that bus or schedule.
     pub fn authorize_origin(&self, origin: Origin<'_>) -> Result<(), Refusal> {
-        self.check_payload((origin, None), audit::note_decision)
+        self.check_payload((origin, None), &self.accesses.first, audit::note_decision)
     }
 
-    fn check_payload(&self, payload: (Origin<'_>, Option<&EncryptionKey>), observe: Observer) -> Result<(), Refusal> {
+    /// A refusal names the permission `named`.
+    fn check_payload(
+        &self,
+        payload: (Origin<'_>, Option<&EncryptionKey>),
+        named: &Access,
+        observe: Observer,
+    ) -> Result<(), Refusal> {
         let (snapshot, access) = (self.authority.snapshot(&self.authenticated)?, &*self.accesses.first);
         let decided =
             snapshot.decide(access, |view, caller, it| payload_read::check(view, caller, it, payload, observe));
         let principal = snapshot.arn().unwrap_or_default();
-        decided.flatten().map_err(|denial| refusal(principal, self.operation().name(), access, &denial.public_reason))
+        decided.flatten().map_err(|denial| refusal(principal, self.operation().name(), named, &denial.public_reason))
     }
 
     /// Checks a schedule that is deleted with its group.

@@ -10,6 +10,7 @@ use bascule_api::fields::Fields;
 use bascule_api::json;
 use bascule_api::v1::{
     CreateRegionAcceptanceRequest, Effect, PutRuleRequest, UpdateEventBusRequest, UpdateQueueRequest,
+    UpdateValidatorRequest, ValidationMode,
 };
 use bascule_authz::Requirement::OnlyNoDeny;
 use bascule_statemachine::level::resources::{ARCHIVE, LOG_GROUP, REGION_ACCEPTANCE, ResourceLevels};
@@ -105,6 +106,12 @@ fn stored(call: &Call<'_>) -> Fields {
                 client_token_path: path.map(|path| path.as_str().to_owned()),
                 ..UpdateEventBusRequest::default()
             })
+        }
+        // A validator that is turned off reveals nothing.
+        (Operation::UpdateValidator, ..)
+            if call.request.message::<UpdateValidatorRequest>().mode() == ValidationMode::Off =>
+        {
+            call.request.clone()
         }
         (_, _, Some(it)) => Fields::of_encoded(ResourceLevels::of_kind(&it.kind).map_or("", |it| it.request), &it.spec),
         _ => Fields::of_encoded("", &[]),

@@ -13,7 +13,7 @@ use crate::flow::{Call, DECRYPT, not_denied, read_bus};
 use crate::log_deliveries::ALLOW_DELIVERY;
 use crate::operation::Operation;
 use crate::target_use::{TargetUse, UsedTarget, use_connection};
-use crate::{Access, NamedResource, RequestScope, metrics, schedules, updates};
+use crate::{Access, NamedResource, RequestScope, ResourceLookup, metrics, schedules, updates};
 
 /// The resource loses its key. A deletion counts, because senders would use a new resource with the same name.
 pub(super) fn key(call: &Call<'_>) -> Option<Vec<Access>> {
@@ -25,6 +25,20 @@ pub(super) fn key(call: &Call<'_>) -> Option<Vec<Access>> {
     };
     let loses_key = call.is_deletion() || call.request.is_set(field) && !stays();
     loses_key.then(|| ["kms:GenerateDataKey", DECRYPT].map(|action| call.on_key(action, key, NoDeny)).to_vec())
+}
+
+/// The events of a bus or of a group of schedules outlast it, in the history, the audit log or a log group. A `Deny` that
+/// depends on its tags or policy would no longer cover them.
+pub(super) fn read_deny(call: &Call<'_>) -> Option<Vec<Access>> {
+    let read = match &call.on.lookup {
+        ResourceLookup::Resource { name, .. } => {
+            Access::of(Operation::DescribeSchedule, schedules::schedule(name, "*", call.scope)).requiring(OnlyNoDeny)
+        }
+        _ => read_bus(call.on.clone(), OnlyNoDeny),
+    };
+    let mut afterwards = read.clone();
+    afterwards.resource.lookup = ResourceLookup::Elsewhere;
+    (!(call.has)(&read) && (call.has)(&afterwards)).then(|| vec![read])
 }
 
 pub(super) fn dead_letter_queue(call: &Call<'_>) -> Option<Vec<Access>> {

@@ -95,10 +95,13 @@ pub(super) fn bus_settings(call: &Call<'_>) -> Option<Vec<Access>> {
     let has_new_path = key_path.is_some_and(|new| !new.is_empty() && Some(new.as_str()) != old_path);
     let starts_recording = call.request.flag("audit_full_events") && !old.is_some_and(|bus| bus.audit_full_events);
     let is_on = |log: LogConfig| to_wire(&log).to_model(&LogDestinations::default()).is_on();
+    let has_log = log.is_some_and(is_on);
     let all = [
         (has_new_queue || has_new_path).then(|| read_bus(call.on.clone(), NoDeny)),
         starts_recording.then(|| read_bus(call.on.clone(), AllowIfStrict)),
-        log.is_some_and(is_on).then(|| read_history(call.on.clone())),
+        has_log.then(|| read_history(call.on.clone())),
+        // Even without content, a record has the event's detail type and resources.
+        (has_log && old.is_some()).then(|| read_bus(call.on.clone(), OnlyNoDeny)),
     ];
     Some(all.into_iter().flatten().collect())
 }
@@ -115,6 +118,8 @@ pub(super) fn redrive_policy(call: &Call<'_>) -> Option<Vec<Access>> {
         return None;
     }
     let mut all = vec![Access::of(Operation::ReceiveMessage, call.on.clone()).requiring(NoDeny)];
+    // The messages can then be deleted there.
+    all.extend(call.queue().map(|_| Access::of(Operation::DeleteMessage, call.on.clone()).requiring(OnlyNoDeny)));
     let key = Some(call.request.text("kms_key_identifier")).filter(|key| names_own_key(key));
     let key = key.map(|key| call.scope.key_or_alias(call.on.owner, &key));
     all.extend(key.map(|key| Access::to(DECRYPT, key).requiring(NoDeny).via(call.view, call.on)));
@@ -214,7 +219,8 @@ pub(super) fn log_delivery(call: &Call<'_>) -> Option<Vec<Access>> {
             users.filter(|it| it.kind == LOG_DELIVERY.kind).filter_map(|it| source(it)).collect()
         }
     };
-    Some(sources.into_iter().filter_map(|source| call.bus_of(source)).map(read_history).collect())
+    let buses = sources.into_iter().filter_map(|source| call.bus_of(source));
+    Some(buses.flat_map(|bus| [read_history(bus.clone()), read_bus(bus, OnlyNoDeny)]).collect())
 }
 
 /// The sender of webhooks keeps its URL, so the new bus gets the events that were meant for the old one.

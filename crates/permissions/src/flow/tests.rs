@@ -10,7 +10,7 @@ use crate::operation::{Operation, REQUEST_NAMES};
 
 /// The operations that change state and have no effect, by the reason. Those of IAM and Organizations need no entry.
 const WITHOUT_EFFECT: [(&str, &str); 7] = [
-    ("its handler checks each dead letter or schedule", "ReceiveMessage Subscribe DeleteScheduleGroup"),
+    ("its handler checks each message", "ReceiveMessage Subscribe"),
     (
         "the caller supplies the events",
         "PutEvents StreamEvents SendMessage PutLogEvents PutPartnerEvents ImportFindings TestTarget CreateSchedule \

@@ -25,6 +25,13 @@ pub(super) const PUT_EVENTS: &str = "events:PutEvents";
 const ASSUME_ROLE: &str = "sts:AssumeRole";
 const WEB_IDENTITY: &str = "sts:AssumeRoleWithWebIdentity";
 pub(super) const SCHEDULER_SERVICE: &str = "scheduler.amazonaws.com";
+/// What the services besides `events.amazonaws.com` do: run schedules, move dead letters, and put alarms and audit records.
+const OTHER_SERVICES: [(&str, &str); 4] = [
+    (ASSUME_ROLE, SCHEDULER_SERVICE),
+    ("sqs:SendMessage", "sqs.amazonaws.com"),
+    (PUT_EVENTS, "cloudwatch.amazonaws.com"),
+    (PUT_EVENTS, "cloudtrail.amazonaws.com"),
+];
 /// Actions whose callers or condition keys differ from the rest of their group.
 const SPECIAL_ACTIONS: [&str; 6] =
     [ASSUME_ROLE, WEB_IDENTITY, USE_CONNECTION, "events:PutRule", KEY_USE[0], KEY_USE[1]];
@@ -222,12 +229,13 @@ fn by_caller(space: &Space, action: &str, kind: DocumentKind, policies: &[&Polic
     {
         spaces.insert(1, with(CallerType::Service, "events.amazonaws.com"));
     }
-    // The Scheduler acts only through roles.
-    let is_scheduler =
-        |it: &PrincipalPattern| matches!(it, PrincipalPattern::Service(name) if &**name == SCHEDULER_SERVICE);
-    let named = policies.iter().flat_map(|policy| policy.statements()).filter_map(|one| one.principals.as_ref());
-    if action == ASSUME_ROLE && named.flat_map(|list| list.items.iter()).any(is_scheduler) {
-        spaces.push(with(CallerType::Service, SCHEDULER_SERVICE));
+    // Other services are callers only in a policy that names them.
+    for (_, service) in OTHER_SERVICES.iter().filter(|(of, _)| *of == action) {
+        let is_named = |it: &PrincipalPattern| matches!(it, PrincipalPattern::Service(name) if &**name == *service);
+        let named = policies.iter().flat_map(|policy| policy.statements()).filter_map(|one| one.principals.as_ref());
+        if named.flat_map(|list| list.items.iter()).any(is_named) {
+            spaces.push(with(CallerType::Service, service));
+        }
     }
     let is_about_regions = || kind == DocumentKind::Resource && policies.iter().any(|policy| policy.mentions_region());
     if action == PUT_EVENTS && (kind == DocumentKind::Rcp || is_about_regions()) {

@@ -32,30 +32,6 @@ impl ClusterSettings {
         reserve_sources: true,
     };
 
-    /// Returns the settings that a new cluster has and these lack: the flag of `bascule cluster settings`, and what is
-    /// possible without it.
-    pub fn open(self) -> impl Iterator<Item = (&'static str, &'static str)> {
-        let all = [
-            (
-                self.require_read_access,
-                "--require-read-access",
-                "a user can route events without an Allow of their key",
-            ),
-            (
-                self.require_log_groups,
-                "--require-log-groups",
-                "events for a missing log group can reach the daemon's log",
-            ),
-            (
-                self.isolate_accounts,
-                "--isolate-accounts",
-                "every account can reach the private ranges that name no account, and claim any unused certificate identity",
-            ),
-            (self.reserve_sources, "--reserve-sources", "a caller can put events with a source such as `AWS.iam`"),
-        ];
-        all.into_iter().filter(|(is_on, ..)| !is_on).map(|(_, flag, gap)| (flag, gap))
-    }
-
     /// Returns the settings after an update.
     #[must_use]
     pub fn updated(self, update: UpdateClusterSettings) -> Self {

@@ -17,6 +17,7 @@ use bascule_ingress::{errors, handlers};
 use bascule_permissions::operation::Operation;
 use bascule_policy::analysis::{Budget, Code, Finding};
 use bascule_policy::catalog;
+use bascule_view::open_settings;
 
 use super::listing::{self, Listing};
 use crate::{Handlers, entrances};
@@ -76,7 +77,8 @@ fn by_calls(
 /// Only the management account may read the cluster's settings.
 fn open_settings(account: &AccountAnalysis) -> Vec<AccessFinding> {
     let cluster = account.view.cluster.as_ref().filter(|it| it.scope.account() == account.scope.account());
-    let open = cluster.into_iter().flat_map(|cluster| account.view.settings().open().map(move |it| (cluster, it)));
+    let open =
+        cluster.into_iter().flat_map(|cluster| open_settings::of(account.view.settings()).map(move |it| (cluster, it)));
     let each = open.map(|(cluster, (flag, gap))| {
         let message = format!("{gap}; to prevent that, run `bascule cluster settings {flag} true`");
         listing::to_api(&cluster.arn(), Finding::new(Code::OpenSetting, message, Vec::new()))
