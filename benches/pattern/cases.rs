@@ -15,7 +15,7 @@ use crate::bare;
 /// The implementation to measure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Side {
-    /// Our matcher, which validates the whole event, after a UTF-8 check.
+    /// Our matcher with the kernel that a daemon selects. It validates the whole event, after a UTF-8 check.
     Ours,
     /// The crate `quamina`, which does not validate and stops after the last field that it needs.
     Quamina,
@@ -51,6 +51,8 @@ pub struct Case {
     peer: Option<Quamina<u32>>,
     /// Nanoseconds per event, by implementation and round.
     pub times: [Vec<f64>; SIDES.len()],
+    /// The same for our matcher with each kernel, in the order of [`Scratch::for_each_kernel`].
+    pub kernel_times: Vec<Vec<f64>>,
 }
 
 impl Case {
@@ -104,6 +106,7 @@ impl Case {
             events: Arc::clone(events),
             peer,
             times: Default::default(),
+            kernel_times: Scratch::for_each_kernel().map(|_| Vec::new()).collect(),
         })
     }
 
@@ -116,18 +119,25 @@ impl Case {
         }
     }
 
-    /// Measures each side for a moment.
-    pub fn round(&mut self, scratch: &mut Scratch) {
-        let (mut found, mut places) = (Vec::with_capacity(1_000), Vec::with_capacity(10_000));
+    /// Measures our matcher with the kernel of `scratch`.
+    fn ours(&self, scratch: &mut Scratch) -> f64 {
+        let mut found = Vec::with_capacity(1_000);
+        time(&self.events, |event| {
+            // Real input arrives as bytes, so include UTF-8 validation.
+            if let Ok(event) = std::str::from_utf8(black_box(event.as_bytes())) {
+                drop(self.matcher.find(event, scratch, &mut found));
+            }
+        })
+    }
+
+    /// Measures each kernel and each side for a moment. `kernels` come from [`Scratch::for_each_kernel`].
+    pub fn round(&mut self, kernels: &mut [Scratch]) {
+        let ours: Vec<f64> = kernels.iter_mut().map(|scratch| self.ours(scratch)).collect();
+        self.kernel_times.iter_mut().zip(&ours).for_each(|(times, time)| times.push(*time));
+        let mut places = Vec::with_capacity(10_000);
         for side in SIDES {
-            let (matcher, peer) = (&self.matcher, &self.peer);
-            let time = match (side, peer) {
-                (Side::Ours, _) => time(&self.events, |event| {
-                    // Real input arrives as bytes, so include UTF-8 validation.
-                    if let Ok(event) = std::str::from_utf8(black_box(event.as_bytes())) {
-                        drop(matcher.find(event, scratch, &mut found));
-                    }
-                }),
+            let time = match (side, &self.peer) {
+                (Side::Ours, _) => ours[0],
                 (Side::Quamina, Some(peer)) => {
                     time(&self.events, |event| drop(black_box(peer.matches_for_event(event.as_bytes()))))
                 }

@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use crate::cases::{Case, Side};
+use crate::kernels;
 
 /// The median, minimum and maximum.
 #[derive(Debug, Clone, Copy)]
@@ -45,6 +46,7 @@ impl<'c> Figures<'c> {
         figures.strict();
         figures.large();
         figures.memory(changes);
+        figures.selection();
         figures.add("worst-case", "worst hostile event beside a usual one, per byte", worst, Limit::AtMost(20.0));
         figures.out
     }
@@ -56,9 +58,7 @@ impl<'c> Figures<'c> {
     /// Returns the ratio of two timings, computed per round.
     fn ratio(&self, above: (&str, Side), below: (&str, Side)) -> Option<Spread> {
         let (one, other) = (self.case(above.0)?, self.case(below.0)?);
-        Spread::of(
-            one.times[above.1 as usize].iter().zip(&other.times[below.1 as usize]).map(|(one, other)| one / other),
-        )
+        kernels::ratio(&one.times[above.1 as usize], &other.times[below.1 as usize])
     }
 
     fn add(&mut self, goal: &str, what: &str, figure: Option<Spread>, limit: Limit) {
@@ -77,6 +77,13 @@ impl<'c> Figures<'c> {
         });
         // Writing to a String cannot fail.
         let _ = writeln!(self.out, "| {goal} | {what} | {figure} | {sign} {limit} | {word} |");
+    }
+
+    fn selection(&mut self) {
+        let ratios =
+            self.cases.iter().filter_map(|case| kernels::ratio(case.kernel_times.first()?, case.kernel_times.last()?));
+        let worst = ratios.max_by(|one, other| one.median.total_cmp(&other.median));
+        self.add("kernels", "the selected kernel's time by the portable one's, worst case", worst, Limit::AtMost(1.0));
     }
 
     fn few(&mut self) {

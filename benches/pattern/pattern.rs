@@ -11,6 +11,7 @@
 mod bare;
 mod cases;
 mod goals;
+mod kernels;
 mod others;
 mod parcels;
 mod ruler;
@@ -82,8 +83,9 @@ fn main() -> Result<()> {
     let only = std::env::var("BASCULE_BENCH_CASES").ok();
     let mut cases = cases(&mut scratch, only.as_deref())?;
     let mut worst = Vec::new();
+    let mut kernels: Vec<Scratch> = Scratch::for_each_kernel().collect();
     for _ in 0..rounds {
-        cases.iter_mut().for_each(|case| case.round(&mut scratch));
+        cases.iter_mut().for_each(|case| case.round(&mut kernels));
         if only.is_none() {
             worst.push(worst::round(&mut scratch)?);
         }
@@ -91,6 +93,7 @@ fn main() -> Result<()> {
     let most = Spread::of(worst.iter().map(|round| round.iter().map(|(_, figure)| *figure).fold(0.0, f64::max)));
     let changes = cases.iter().find(|case| case.name == "mixed 100000").map(changes);
     let mut out = io::stdout().lock();
+    writeln!(out, "Processor: {}. Selected kernel: {}.", kernels::processor(), scratch.kernel())?;
     writeln!(out, "{rounds} rounds: median (range)\n\n{}", Figures::table(&cases, most, changes))?;
     writeln!(
         out,
@@ -112,6 +115,7 @@ fn main() -> Result<()> {
             None => writeln!(out, " {matched:.3} |")?,
         }
     }
+    kernels::write_table(&mut out, &cases, &kernels)?;
     writeln!(out, "\n| hostile event | ns a byte by a usual event's |\n|---|---|")?;
     for (at, (name, _)) in worst.first().into_iter().flatten().enumerate() {
         let Some(Spread { median, least, most }) = Spread::of(worst.iter().map(|round| round[at].1)) else { continue };

@@ -7,8 +7,8 @@
 //!
 //! An event is read 64 bytes at a time (`block`). Its bytes are classified (`bytes`, `plane`) and validated
 //! (`grammar`), which yields bitmaps of its structure (`marks`). Where the CPU allows, `avx512` or `one_pass` does
-//! the same for common events with less work, both with `nesting`. `scan` follows the `paths` that rules use and
-//! collects their `leaves`.
+//! the same for common events with less work, with `nesting` or `containers`. `scan` follows the `paths` that rules use
+//! and collects their `leaves`.
 //!
 //! `search` looks up their keys (`anchor`) in a `segment`, where `build` has indexed each rule by its most selective
 //! field (`selectivity`). It then checks each candidate's remaining conditions (`program`, `bytecode`, `elements`,
@@ -31,6 +31,8 @@ mod block;
 mod build;
 mod bytecode;
 mod bytes;
+#[cfg(target_arch = "x86_64")]
+mod containers;
 mod decimal;
 mod elements;
 mod except;
@@ -143,6 +145,16 @@ pub struct Scratch {
 }
 
 impl Scratch {
+    /// One scratch for each kernel that this CPU can run, to compare them. The first is the default.
+    pub fn for_each_kernel() -> impl Iterator<Item = Self> {
+        SelectedKernel::supported().map(|kernel| Self { marks: Marks::new(kernel), ..Self::default() })
+    }
+
+    /// The name of the instruction set that reads events.
+    pub fn kernel(&self) -> &'static str {
+        self.marks.machine.name()
+    }
+
     /// Resets the buffers for a new event. Periodically frees buffers that are much larger than recent events need.
     fn begin(&mut self, text: &str, places: usize) {
         self.events += 1;
@@ -151,7 +163,7 @@ impl Scratch {
             if self.marks.heap_bytes() > 4 * self.most_bytes.max(SCRATCH_KEPT_BYTES) {
                 self.leaves.release_buffers();
                 self.work.release_buffers();
-                (self.marks, self.stack) = (Marks::default(), Stack::default());
+                (self.marks, self.stack) = (Marks::new(self.marks.machine), Stack::default());
             }
             (self.events, self.most_bytes) = (0, 0);
         }

@@ -4,7 +4,7 @@
 use std::arch::x86_64::{
     __m256i, _mm_clmulepi64_si128, _mm_cvtsi128_si64, _mm_set_epi64x, _mm_set1_epi8, _mm256_add_epi8, _mm256_and_si256,
     _mm256_cmpeq_epi8, _mm256_loadu_si256, _mm256_movemask_epi8, _mm256_set1_epi8, _mm256_set1_epi64x,
-    _mm256_shuffle_epi8, _mm256_srli_epi16, _pext_u64,
+    _mm256_shuffle_epi8, _mm256_srli_epi16,
 };
 
 use crate::matcher::block::{Block, BlockStep, Kernel};
@@ -91,12 +91,6 @@ impl Kernel for Avx2 {
     fn parity(self, bits: u64) -> u64 {
         // SAFETY: `self` exists, so `detect` has seen PCLMULQDQ.
         unsafe { parity(bits) }
-    }
-
-    #[inline(always)]
-    fn pick(self, bits: u64, from: u64) -> u64 {
-        // SAFETY: `self` exists, so `detect` has seen BMI2.
-        unsafe { _pext_u64(bits, from) }
     }
 
     #[inline(always)]

@@ -12,15 +12,16 @@ use std::arch::x86_64::{
     __m512i, _bzhi_u64, _mm512_and_si512, _mm512_bitshuffle_epi64_mask, _mm512_cmpeq_epi8_mask, _mm512_cmplt_epu8_mask,
     _mm512_loadu_si512, _mm512_mask_cmpeq_epi8_mask, _mm512_mask_loadu_epi8, _mm512_maskz_compress_epi8,
     _mm512_min_epu8, _mm512_movepi8_mask, _mm512_or_si512, _mm512_permutex2var_epi8, _mm512_set1_epi8,
-    _mm512_set1_epi64, _mm512_shuffle_epi8, _mm512_storeu_si512, _mm512_sub_epi8, _mm512_test_epi8_mask,
+    _mm512_set1_epi64, _mm512_shuffle_epi8, _mm512_storeu_si512, _mm512_sub_epi8, _mm512_test_epi8_mask, _pext_u64,
 };
 
 use crate::matcher::avx2::Avx2;
 use crate::matcher::block::{BLOCK_BYTES, Block};
 use crate::matcher::bytes::StringState;
+use crate::matcher::containers::BracketMasks;
 use crate::matcher::grammar::{self, TextSummary};
 use crate::matcher::marks::Outline;
-use crate::matcher::nesting::{BracketMasks, Nesting};
+use crate::matcher::nesting::Nesting;
 use crate::matcher::text;
 
 /// Proof that the CPU supports the required instructions. Only `detect` can create it.
@@ -42,6 +43,13 @@ impl Avx512 {
         self.0
     }
 
+    /// Extracts the bits selected by the mask `from` and packs them together.
+    #[inline(always)]
+    pub fn pick(self, bits: u64, from: u64) -> u64 {
+        // SAFETY: `self` exists, so `detect` has seen BMI2.
+        unsafe { _pext_u64(bits, from) }
+    }
+
     /// Writes one outline per block, or returns `None` unless the text is certainly valid. The outlines omit keys whose
     /// first byte, modulo 64, is not in the bit set `begins`. `tokens` is a buffer.
     pub fn read(self, text: &[u8], begins: u64, tokens: &mut Vec<u8>, outlines: &mut [Outline]) -> Option<TextSummary> {
@@ -53,7 +61,7 @@ impl Avx512 {
         // SAFETY: `self` exists, so `detect` has seen every feature that `condense` is compiled for.
         let (count, keys_end, slashed) = unsafe { condense(self.0, text, begins, tokens, outlines) }?;
         // SAFETY: `is_object` is compiled for a subset of those features.
-        unsafe { is_object(self.0, tokens, count) }.then_some(TextSummary { blocks: outlines.len(), slashed, keys_end })
+        unsafe { is_object(self, tokens, count) }.then_some(TextSummary { blocks: outlines.len(), slashed, keys_end })
     }
 }
 
@@ -125,7 +133,7 @@ fn condense(
 /// The second pass. Whether the first `count` tokens are exactly one object. The spaces after them break no rule.
 #[inline(never)]
 #[target_feature(enable = "avx512bw,avx512vbmi,bmi1,bmi2,lzcnt,popcnt")]
-fn is_object(kernel: Avx2, tokens: &[u8], count: usize) -> bool {
+fn is_object(kernel: Avx512, tokens: &[u8], count: usize) -> bool {
     let (mut nesting, mut faults) = (Nesting::default(), 0);
     // `least` gets a zero from a token with a wrong successor, and `any` a top bit from one that is not ASCII.
     let (mut least, mut any) = (splat(!0), splat(0));

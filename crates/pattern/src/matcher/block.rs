@@ -18,8 +18,6 @@ pub trait Kernel: Copy {
     fn bits(self, block: &Block) -> [u64; 8];
     /// Prefix XOR: each result bit is the parity of the input bits up to that position.
     fn parity(self, bits: u64) -> u64;
-    /// Extracts the bits selected by the mask `from` and packs them together.
-    fn pick(self, bits: u64, from: u64) -> u64;
     /// Runs a step with this kernel's instruction set.
     fn step<S: BlockStep>(self, bytes: &mut ByteClasses, at: usize);
 }
@@ -40,6 +38,28 @@ pub enum SelectedKernel {
     Portable(Portable),
 }
 
+impl SelectedKernel {
+    /// The kernels that this CPU can run, the fastest first.
+    pub fn supported() -> impl Iterator<Item = Self> {
+        #[cfg(target_arch = "x86_64")]
+        let special = [Avx512::detect().map(Self::Avx512), Avx2::detect().map(Self::Avx2)];
+        #[cfg(not(target_arch = "x86_64"))]
+        let special: [Option<Self>; 0] = [];
+        special.into_iter().flatten().chain([Self::Portable(Portable)])
+    }
+
+    /// The name of the instruction set.
+    pub fn name(self) -> &'static str {
+        match self {
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx2(_) => "AVX2",
+            #[cfg(target_arch = "x86_64")]
+            Self::Avx512(_) => "AVX-512",
+            Self::Portable(_) => "portable",
+        }
+    }
+}
+
 impl Default for SelectedKernel {
     /// Selects the fastest kernel. In tests, `BASCULE_KERNEL=portable` forces the portable one.
     fn default() -> Self {
@@ -47,11 +67,7 @@ impl Default for SelectedKernel {
         if std::env::var("BASCULE_KERNEL").is_ok_and(|name| name == "portable") {
             return Self::Portable(Portable);
         }
-        #[cfg(target_arch = "x86_64")]
-        if let Some(kernel) = Avx2::detect() {
-            return Avx512::detect().map_or(Self::Avx2(kernel), Self::Avx512);
-        }
-        Self::Portable(Portable)
+        Self::supported().next().unwrap_or(Self::Portable(Portable))
     }
 }
 
@@ -75,17 +91,6 @@ impl Kernel for Portable {
     #[inline]
     fn parity(self, bits: u64) -> u64 {
         [1, 2, 4, 8, 16, 32].iter().fold(bits, |bits, shift| bits ^ (bits << shift))
-    }
-
-    #[inline]
-    fn pick(self, bits: u64, mut from: u64) -> u64 {
-        let (mut picked, mut next) = (0, 0);
-        while from != 0 {
-            picked |= (bits >> from.trailing_zeros() & 1) << next;
-            next += 1;
-            from &= from - 1;
-        }
-        picked
     }
 
     #[inline]
@@ -120,16 +125,6 @@ mod tests {
         }
     }
 
-    fn check_pick(bits: u64, from: u64) {
-        let places: Vec<u32> = (0..64).filter(|at| from >> at & 1 == 1).collect();
-        let expected = places.iter().zip(0..).fold(0, |all, (at, next)| all | (bits >> at & 1) << next);
-        assert_eq!(Portable.pick(bits, from), expected, "portable, {bits:x} {from:x}");
-        #[cfg(target_arch = "x86_64")]
-        if let Some(kernel) = Avx2::detect() {
-            assert_eq!(kernel.pick(bits, from), expected, "avx2, {bits:x} {from:x}");
-        }
-    }
-
     fn check_parity(bits: u64) {
         let expected = (0..64).fold(0, |all, at| all | u64::from((bits << (63 - at)).count_ones() % 2) << at);
         assert_eq!(Portable.parity(bits), expected, "portable, {bits:x}");
@@ -154,11 +149,10 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_bytes(bytes in proptest::collection::vec(any::<u8>(), 64), bits: u64, from: u64) {
-            let block: &Block = bytes.first_chunk().unwrap();
+        fn any_bytes(bytes in proptest::collection::vec(any::<u8>(), 64), bits: u64) { let block: &Block = bytes.first_chunk().unwrap();
             check(block);
             check_parity(bits);
-            check_pick(bits, from);
+
         }
     }
 }

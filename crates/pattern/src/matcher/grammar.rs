@@ -33,7 +33,7 @@ pub fn read(
     }
     let blocks = Blocks::new(text);
     let mut levels = NestingStack { limit: JSON_LIMIT_DEPTH - around, ..NestingStack::default() };
-    let (mut strings, mut order, mut brackets) = (StringState::default(), BlockCarry::default(), Brackets::default());
+    let (mut strings, mut order) = (StringState::default(), BlockCarry::default());
     let mut read = TextSummary { blocks: 0, slashed: false, keys_end: text.len() };
     let mut known = 0;
     begin(bytes);
@@ -63,20 +63,14 @@ pub fn read(
             let wrong = if has_fault { bytes.fault.get(number) } else { 0 };
             // The object may end before the first invalid byte.
             let counted = if wrong == 0 { !0 } else { (wrong & wrong.wrapping_neg()) - 1 };
-            let here = (outline.open | outline.close) & counted;
-            if brackets.count + here.count_ones() > u64::BITS {
-                levels.follow(&brackets.take())?;
-            }
-            brackets.add(kernel, bytes, number, here);
+            levels.follow(bytes, number, (outline.open | outline.close) & counted)?;
             if wrong != 0 || levels.is_closed {
-                levels.follow(&brackets)?;
                 return if levels.is_closed { Ok(read) } else { Err(MalformedJson) };
             }
         }
         next_batch(bytes);
     }
-    levels.follow(&brackets)?;
-    if levels.is_closed { Ok(read) } else { Err(MalformedJson) }
+    Err(MalformedJson)
 }
 
 fn is_whitespace(byte: u8) -> bool {
@@ -293,51 +287,6 @@ fn behind(marks: u64, white: u64, carry: &mut u64) -> u64 {
     sum & !white
 }
 
-/// The brackets of several blocks, packed together so that block boundaries do not matter. Each bracket takes one bit,
-/// starting from the lowest.
-#[derive(Clone, Copy, Default)]
-struct Brackets {
-    count: u32,
-    open: u64,
-    curly: u64,
-    /// Marks each bracket whose preceding content is valid only in an array. `in_object` does the same for objects.
-    in_array: u64,
-    in_object: u64,
-    /// Whether array-only or object-only content follows the last bracket.
-    behind: (u64, u64),
-}
-
-impl Brackets {
-    /// Takes the collected brackets, keeping the carry state.
-    fn take(&mut self) -> Self {
-        let behind = self.behind;
-        std::mem::replace(self, Self { behind, ..Self::default() })
-    }
-
-    /// Appends the brackets in the mask `here`. The total must not exceed 64.
-    #[inline(always)]
-    fn add(&mut self, kernel: impl Kernel, bytes: &ByteClasses, number: usize, here: u64) {
-        let in_array = reach(bytes.element.get(number), here, &mut self.behind.0);
-        let in_object = reach(bytes.colon.get(number), here, &mut self.behind.1);
-        let place = |bits: u64| kernel.pick(bits, here).wrapping_shl(self.count);
-        self.open |= place(bytes.open.get(number));
-        self.curly ^= place(bytes.curly(number));
-        self.in_array += place(in_array);
-        self.in_object |= place(in_object);
-        self.count += here.count_ones();
-    }
-}
-
-/// Returns the brackets that are marked or have a mark since the previous bracket.
-#[inline(always)]
-fn reach(marks: u64, brackets: u64, carry: &mut u64) -> u64 {
-    // The addition carries each mark to the next bracket and stops there.
-    let (sum, over) = (!brackets).overflowing_add(marks & !brackets);
-    let (sum, again) = sum.overflowing_add(*carry);
-    *carry = u64::from(over | again);
-    (sum | marks) & brackets
-}
-
 /// The open objects and arrays.
 #[derive(Default)]
 struct NestingStack {
@@ -352,19 +301,24 @@ struct NestingStack {
 }
 
 impl NestingStack {
-    /// Checks bracket nesting until the top-level object closes.
-    fn follow(&mut self, found: &Brackets) -> Result<(), MalformedJson> {
-        let (mut depth, mut objects) = (self.depth, self.objects);
-        for at in 0..found.count {
-            if self.is_closed {
-                break;
-            }
-            let is = |which: u64| which >> at & 1 == 1;
-            // Check against the container that is open before this bracket.
-            if is(if objects & 1 == 1 { found.in_array } else { found.in_object }) {
+    /// Checks the `brackets` of a block, and what lies between them, until the top-level object closes.
+    #[inline(always)]
+    fn follow(&mut self, bytes: &ByteClasses, number: usize, mut brackets: u64) -> Result<(), MalformedJson> {
+        let (open, curly) = (bytes.open.get(number), bytes.curly(number));
+        let (in_array, in_object) = (bytes.element.get(number), bytes.colon.get(number));
+        let (mut depth, mut objects, mut ahead) = (self.depth, self.objects, !0);
+        loop {
+            // A bracket counts for the container before it. After the last one, this is the rest of the block.
+            let gap = ahead & (brackets ^ brackets.wrapping_sub(1));
+            if gap & if objects & 1 == 1 { in_array } else { in_object } != 0 {
                 return Err(MalformedJson);
             }
-            if is(found.open) {
+            if brackets == 0 {
+                (self.depth, self.objects) = (depth, objects);
+                return Ok(());
+            }
+            let is = |which: u64| which >> brackets.trailing_zeros() & 1 == 1;
+            if is(open) {
                 if depth >= self.limit {
                     return Err(MalformedJson);
                 }
@@ -372,20 +326,22 @@ impl NestingStack {
                     self.around[depth / 64] = objects;
                 }
                 depth += 1;
-                objects = objects << 1 | u64::from(is(found.curly));
+                objects = objects << 1 | u64::from(is(curly));
             } else {
-                if depth == 0 || (objects & 1 == 1) != is(found.curly) {
+                if depth == 0 || (objects & 1 == 1) != is(curly) {
                     return Err(MalformedJson);
                 }
                 depth -= 1;
                 objects >>= 1;
                 if depth.is_multiple_of(64) {
                     objects = self.around[depth / 64];
-                    self.is_closed = depth == 0;
+                    if depth == 0 {
+                        self.is_closed = true;
+                        return Ok(());
+                    }
                 }
             }
+            (ahead, brackets) = (ahead & !gap, brackets & (brackets - 1));
         }
-        (self.depth, self.objects) = (depth, objects);
-        Ok(())
     }
 }

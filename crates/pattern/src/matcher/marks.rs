@@ -45,6 +45,11 @@ pub struct Marks {
 }
 
 impl Marks {
+    /// Empty buffers for this kernel.
+    pub fn new(machine: SelectedKernel) -> Self {
+        Self { machine, ..Self::default() }
+    }
+
     /// Returns the size of the buffers that grow with the text.
     pub fn heap_bytes(&self) -> usize {
         self.blocks.capacity() * size_of::<Outline>() + self.tokens.capacity()

@@ -1,20 +1,10 @@
 //! Checks the nesting of brackets by removing all innermost pairs at once, so the work grows with the depth of a text
 //! and not with the number of its brackets.
+//!
+//! Only the AVX-512 reader uses it, because `pext` is fast on every processor that can run that one.
 
-use crate::matcher::block::Kernel;
-
-/// The brackets among 64 tokens or bytes, and what lies between them.
-#[derive(Clone, Copy)]
-pub struct BracketMasks {
-    pub all: u64,
-    /// Which brackets open. Like `curly`, it is only read at the positions in `all`.
-    pub open: u64,
-    pub curly: u64,
-    /// Places that are valid only in an object. None is a bracket.
-    pub in_object: u64,
-    /// The same for arrays. A bracket counts for the gap before it.
-    pub in_array: u64,
-}
+use crate::matcher::avx512::Avx512;
+use crate::matcher::containers::BracketMasks;
 
 /// Up to 63 brackets that have not been paired yet, one bit each, starting from the lowest.
 #[derive(Default)]
@@ -32,7 +22,7 @@ pub struct Nesting {
 impl Nesting {
     /// Appends brackets. Returns false if too many are unpaired.
     #[inline(always)]
-    pub fn add(&mut self, kernel: impl Kernel, masks: BracketMasks) -> bool {
+    pub fn add(&mut self, kernel: Avx512, masks: BracketMasks) -> bool {
         let more = masks.all.count_ones();
         if self.count + more >= u64::BITS {
             self.remove_pairs(kernel);
@@ -55,13 +45,13 @@ impl Nesting {
 
     /// Whether all brackets form pairs, and every marked place is in the right kind of pair.
     #[inline(always)]
-    pub fn is_one_value(&mut self, kernel: impl Kernel) -> bool {
+    pub fn is_one_value(&mut self, kernel: Avx512) -> bool {
         self.remove_pairs(kernel);
         self.count == 0 && self.faults | self.in_object | self.in_array == 0
     }
 
     #[inline(always)]
-    fn remove_pairs(&mut self, kernel: impl Kernel) {
+    fn remove_pairs(&mut self, kernel: Avx512) {
         loop {
             let closing = self.open << 1 & !self.open & ((1 << self.count) - 1);
             if closing == 0 {

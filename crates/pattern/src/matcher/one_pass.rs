@@ -1,5 +1,5 @@
 //! Validates common JSON with AVX2, in one pass. It turns four blocks at a time into bit masks, checks those against
-//! each other, and hands the brackets to `nesting`.
+//! each other, and hands the brackets to `containers`.
 //!
 //! This reader only accepts. It leaves invalid text, exponents, deep nesting and text after the object to `grammar`,
 //! which is also its portable twin.
@@ -7,9 +7,9 @@
 use crate::matcher::avx2::Avx2;
 use crate::matcher::block::{BLOCK_BYTES, Block};
 use crate::matcher::bytes::StringState;
+use crate::matcher::containers::{BracketMasks, Containers};
 use crate::matcher::grammar::{self, TextSummary};
 use crate::matcher::marks::Outline;
-use crate::matcher::nesting::{BracketMasks, Nesting};
 use crate::matcher::text;
 use crate::matcher::wide::{WIDE_BYTES, Wide};
 
@@ -21,7 +21,7 @@ pub fn read(kernel: Avx2, text: &[u8], begins: u64, outlines: &mut [Outline]) ->
     let (whole, rest) = text.as_chunks::<WIDE_BYTES>();
     let mut padded = [b' '; WIDE_BYTES];
     padded[..rest.len()].copy_from_slice(rest);
-    let (mut reader, mut nesting, mut keys_end) = (Reader::new(kernel, text), Nesting::default(), 0);
+    let (mut reader, mut containers, mut keys_end) = (Reader::new(kernel, text), Containers::new(), 0);
     for (number, outlines) in outlines.chunks_mut(4).enumerate() {
         let (bytes, base) = (whole.get(number).unwrap_or(&padded), number * WIDE_BYTES);
         let found = reader.next(bytes, base);
@@ -29,7 +29,8 @@ pub fn read(kernel: Avx2, text: &[u8], begins: u64, outlines: &mut [Outline]) ->
         for (at, (outline, block)) in outlines.iter_mut().zip(blocks).enumerate() {
             let (open, close, end) = (found.open[at], found.close[at], base + (at + 1) * BLOCK_BYTES);
             let (curly, in_object, in_array) = (found.curly[at], found.colon[at], found.element[at]);
-            if !nesting.add(kernel, BracketMasks { all: open | close, open, curly, in_object, in_array }) {
+            let masks = BracketMasks { all: open | close, open, curly, in_object, in_array };
+            if !containers.add(kernel, end - BLOCK_BYTES, masks) {
                 return None;
             }
             let mut key = found.key[at] & (kernel.in_set(block, begins) >> 1 | 1 << 63);
@@ -42,7 +43,8 @@ pub fn read(kernel: Avx2, text: &[u8], begins: u64, outlines: &mut [Outline]) ->
             *outline = Outline { open, close, between: found.between[at], key };
         }
     }
-    let is_object = text.trim_ascii_start().first() == Some(&b'{') && nesting.is_one_value(kernel);
+    let is_object =
+        text.trim_ascii_start().first() == Some(&b'{') && containers.end() == Some(text.trim_ascii_end().len());
     (is_object && reader.is_valid()).then_some(TextSummary {
         blocks: outlines.len(),
         slashed: reader.slashed,

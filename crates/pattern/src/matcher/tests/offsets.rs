@@ -2,8 +2,6 @@
 
 use super::*;
 
-use crate::matcher::block::{Portable, SelectedKernel};
-
 /// Valid and invalid JSON values.
 const VALUES: &[&str] = &[
     "1",
@@ -110,23 +108,11 @@ const VALUES: &[&str] = &[
     "{}{}",
 ];
 
-/// One scratch per kernel that this CPU has.
-fn scratches() -> Vec<Scratch> {
-    let mut all = vec![Scratch::default(), Scratch::default()];
-    all[1].marks.machine = SelectedKernel::Portable(Portable);
-    #[cfg(target_arch = "x86_64")]
-    if let SelectedKernel::Avx512(reader) = all[0].marks.machine {
-        all.push(Scratch::default());
-        all[2].marks.machine = SelectedKernel::Avx2(reader.avx2());
-    }
-    all
-}
-
 #[test]
 fn values_match_at_every_offset() {
     let pattern = Pattern::parse(r#"{"a":[{"exists":true}],"z":{"y":[{"wildcard":"*x*"}]}}"#).unwrap();
     let (matcher, mut found) = (Matcher::build([(1, Arc::new(pattern.clone()))]), Vec::new());
-    let (mut scratches, mut refused) = (scratches(), 0);
+    let (mut scratches, mut refused) = (Scratch::for_each_kernel().collect::<Vec<_>>(), 0);
     for value in VALUES {
         // Cross the boundaries of a 64-byte block and of a 32-block batch.
         for shift in (0..66).chain(2_020..2_050) {
@@ -155,7 +141,7 @@ fn values_match_at_every_offset() {
 fn event_can_end_at_every_offset() {
     let pattern = Pattern::parse(r#"{"a":["x"]}"#).unwrap();
     let (matcher, mut found) = (Matcher::build([(1, Arc::new(pattern))]), Vec::new());
-    for scratch in &mut scratches() {
+    for scratch in &mut Scratch::for_each_kernel().collect::<Vec<_>>() {
         for shift in 0..130 {
             for behind in ["", " ", "}", "]", ",", "\"", "{\"", "\u{1}", "\\", "tru", "é", "1.2.3", " {\"a\":[}"] {
                 let text = format!("{}{{\"{}\":1,\"a\":\"x\"}}{behind}", " ".repeat(shift % 64), "k".repeat(shift));
@@ -182,7 +168,7 @@ fn keys_with_quotes() {
     for (pattern, event, expected) in rows {
         let matcher = Matcher::build([(1, Arc::new(Pattern::parse(pattern).unwrap()))]);
         let mut found = Vec::new();
-        for scratch in &mut scratches() {
+        for scratch in &mut Scratch::for_each_kernel().collect::<Vec<_>>() {
             matcher.find(event, scratch, &mut found).unwrap();
             assert_eq!(!found.is_empty(), expected, "{pattern} {event}");
         }
@@ -200,7 +186,7 @@ fn last_key_is_found_at_every_offset() {
         (r#"{"é":[1]}"#, r#""z":[], "é" : 1"#),
         (r#"{"a":[1],"a.b":[{"exists":false}]}"#, r#""a":[{"z":{}},1]"#),
     ];
-    let (mut scratches, mut found) = (scratches(), Vec::new());
+    let (mut scratches, mut found) = (Scratch::for_each_kernel().collect::<Vec<_>>(), Vec::new());
     for (pattern, members) in rows {
         let pattern = Arc::new(Pattern::parse(pattern).unwrap());
         let matcher = Matcher::build([(1, Arc::clone(&pattern))]);
