@@ -21,6 +21,7 @@ pub mod client;
 pub mod collector;
 pub mod command;
 pub mod contract;
+pub mod costs;
 pub mod daemon;
 pub mod failures;
 pub mod history;

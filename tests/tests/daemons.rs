@@ -6,6 +6,7 @@
 
 mod access;
 mod alarms;
+mod allocations;
 mod analysis;
 mod archives;
 mod audit_bus;

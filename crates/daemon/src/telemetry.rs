@@ -4,6 +4,7 @@
 //! Out: log lines, log records for OTLP, metrics in Prometheus text format.
 //! Never: logs a field named like a secret, logs third-party debug output, or writes to stdout.
 
+mod allocator;
 pub mod export;
 pub mod groups;
 pub mod line;

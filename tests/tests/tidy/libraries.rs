@@ -248,6 +248,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("seccompiler", Only(&["sandbox"]), "the sandbox's system call filter"),
     ("libc", Only(&["sandbox"]), "the numbers of system calls"),
     ("log", Only(&["daemon"]), "named only to leave other libraries' debug messages out of the build"),
+    ("tikv-jemalloc-ctl", Only(&["daemon"]), "the counters of that allocator"),
     ("tikv-jemallocator", Only(&["daemon"]), "a program has one allocator, and its main chooses it"),
     ("anyhow", Only(&["daemon"]), "for main functions; library crates use error enums"),
     ("clap", Only(&["daemon", "cli", "cli-io"]), "command lines"),

@@ -89,8 +89,9 @@ fn in_seconds(instrument: &Instrument) -> Option<Stream> {
     Stream::builder().with_aggregation(aggregation).build().ok()
 }
 
-/// Registers the uptime and build metrics.
+/// Registers the metrics of uptime, build and memory.
 pub fn watch_process(meter: &Meter, clock: Arc<dyn Clock>) {
+    super::allocator::watch(meter);
     let began = clock.boot();
     meter
         .f64_observable_gauge("bascule_uptime_seconds")

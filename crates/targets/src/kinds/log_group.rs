@@ -94,6 +94,10 @@ impl LogInvoker {
 
 /// Returns the time and message of a log event. As in AWS, an input of the form `{"timestamp": …, "message": …}` sets both.
 fn unwrapped(body: &Bytes, now: Millis) -> (Millis, Bytes) {
+    // An event without a transformation has other members, so it need not be parsed.
+    if body.starts_with(br#"{"version":"#) {
+        return (now, body.clone());
+    }
     let parts = || {
         let members = serde_json::from_slice::<Map<String, Value>>(body).ok().filter(|members| members.len() == 2)?;
         let (time, message) = (members.get("timestamp")?, members.get("message")?.as_str()?);
@@ -146,6 +150,7 @@ mod tests {
             (r#"{"timestamp":99999999,"message":"a"}"#, None),
             (r#"{"timestamp":5,"message":"a","more":1}"#, None),
             (r#"{"timestamp":5,"message":{}}"#, None),
+            (r#"{"version":"0","timestamp":5,"message":"a"}"#, None),
             ("text", None),
         ] {
             let (time, message) = expected.map_or((9, body), |time| (time, "a"));
