@@ -1,7 +1,7 @@
 //! Reports what an event of 1 KiB costs three nodes, in figures that vary less than rates do.
 //!
-//! `--stages` adds the processor time by stage, for which it needs `perf`. Set `BASCULE_BENCH_BESIDE` to another
-//! `basculed`, such as an older build, to measure both in turn.
+//! The events go to a file, or with `--webhook` to an HTTPS receiver. `--stages` adds the processor time by stage, for
+//! which it needs `perf`. Set `BASCULE_BENCH_BESIDE` to another `basculed`, such as an older build, to measure both in turn.
 
 use std::env;
 use std::io::{self, Write};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
-use bascule_tests::costs::{BATCH, Costs, Workload};
+use bascule_tests::costs::{BATCH, Costs, Destination, Workload};
 
 mod stages;
 
@@ -53,9 +53,11 @@ fn summary(rounds: &[Round], figure: Figure) -> String {
 
 #[tokio::main]
 async fn main() -> Outcome {
-    let mut builds = vec![("this build", Workload::form(None).await?, Vec::new())];
+    let has_flag = |flag: &str| env::args().any(|word| word == flag);
+    let destination = if has_flag("--webhook") { Destination::Webhook } else { Destination::File };
+    let mut builds = vec![("this build", Workload::form(None, destination).await?, Vec::new())];
     if let Some(other) = env::var_os("BASCULE_BENCH_BESIDE") {
-        builds.push(("the other", Workload::form(Some(PathBuf::from(other))).await?, Vec::new()));
+        builds.push(("the other", Workload::form(Some(PathBuf::from(other)), destination).await?, Vec::new()));
     }
     for number in 0..=ROUNDS {
         writeln!(io::stderr(), "round {number} of {ROUNDS}")?;
@@ -74,7 +76,7 @@ async fn main() -> Outcome {
         writeln!(out, "{what:<36}{}", cells.trim_end())?;
     }
     for (name, workload, _) in builds {
-        if env::args().any(|word| word == "--stages") {
+        if has_flag("--stages") {
             let recording = stages::Recording::start(&workload.pids()?)?;
             let micros = workload.run(PRODUCERS, CALLS).await?.total(|node| node.micros) / EVENTS;
             writeln!(out, "\nµs per event of {name}, all nodes")?;

@@ -1,4 +1,4 @@
-//! Measures what three nodes spend on each event, from a put in batches of ten to a delivery to a file.
+//! Measures what three nodes spend on each event, from a put in batches of ten to its delivery.
 //!
 //! All producers call one node, which stores their events in a group that it leads. So the other two only follow.
 
@@ -9,8 +9,9 @@ use bascule_api::v1::PutEventsRequestEntry;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
 
-use crate::client::{Client, entry, target};
+use crate::client::{Client, entry, signing, target};
 use crate::nodes::{Nodes, Plan, Ways};
+use crate::receiver::Receiver;
 use crate::{Outcome, orders, wait};
 
 /// The events of one call.
@@ -48,6 +49,15 @@ impl Costs {
     }
 }
 
+/// Where the events go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Destination {
+    /// Lines in a file.
+    File,
+    /// Signed requests over HTTPS.
+    Webhook,
+}
+
 /// The cluster, with a rule that matches every event.
 pub struct Workload {
     nodes: Nodes,
@@ -55,6 +65,7 @@ pub struct Workload {
     order: [u64; 3],
     client: Client,
     delivered: TempDir,
+    _receiver: Option<Receiver>,
 }
 
 impl Workload {
@@ -62,7 +73,7 @@ impl Workload {
     ///
     /// # Errors
     /// Fails if a node does not start or a call is rejected.
-    pub async fn form(binary: Option<PathBuf>) -> Outcome<Self> {
+    pub async fn form(binary: Option<PathBuf>, destination: Destination) -> Outcome<Self> {
         let delivered = TempDir::new()?;
         let plan = Plan { binary, ways: Ways::Straight, ..Plan::zones(3) }
             .set("log.level=warn")
@@ -73,9 +84,14 @@ impl Workload {
         let leader = nodes.leader(1, &nodes.numbers()).await?;
         let client = nodes.client(leader).await?;
         client.rule("", "all", r#"{"source":["shop"],"detail":{"status":["placed"]}}"#).await?;
-        let log = target("log", "arn:aws:logs:us-east-1:000000000000:log-group:all");
-        client.targets("", "all", vec![log]).await?;
-        Ok(Self { nodes, order: [leader, leader % 3 + 1, (leader + 1) % 3 + 1], client, delivered })
+        let receiver = (destination == Destination::Webhook).then(|| nodes.receiver()).transpose()?;
+        let arn = match &receiver {
+            Some(receiver) => client.destination("all", &receiver.url("/all"), signing()).await?,
+            None => "arn:aws:logs:us-east-1:000000000000:log-group:all".to_owned(),
+        };
+        client.targets("", "all", vec![target("all", &arn)]).await?;
+        let order = [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
+        Ok(Self { nodes, order, client, delivered, _receiver: receiver })
     }
 
     /// The process ids, in the order of [`Costs::nodes`].
@@ -91,7 +107,7 @@ impl Workload {
     /// # Errors
     /// Fails if a put is rejected, or not all events are delivered.
     pub async fn run(&self, producers: u64, calls: u64) -> Outcome<Costs> {
-        let before = self.client.counts("", "all", "log").await?.delivered;
+        let before = self.client.counts("", "all", "all").await?.delivered;
         let costs = self
             .measure(async {
                 let mut running = JoinSet::<Outcome>::new();
@@ -107,7 +123,7 @@ impl Workload {
                 running.join_all().await.into_iter().collect::<Outcome>()?;
                 let expected = before + producers * calls * BATCH;
                 wait::until_every(wait::LONG_PAUSE, "all deliveries", LIMIT, async || {
-                    Ok((self.client.counts("", "all", "log").await?.delivered >= expected).then_some(()))
+                    Ok((self.client.counts("", "all", "all").await?.delivered >= expected).then_some(()))
                 })
                 .await
             })

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
-use bascule_tests::costs::{BATCH, Workload};
+use bascule_tests::costs::{BATCH, Destination, Workload};
 
 /// For all three nodes together. Lower it when the path gets cheaper.
 const LIMIT_PER_EVENT: f64 = 200.0;
@@ -12,7 +12,7 @@ const CALLS: u64 = 300;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_takes_a_bounded_number_of_allocations() -> Outcome {
-    let workload = Workload::form(None).await?;
+    let workload = Workload::form(None, Destination::File).await?;
     // With one producer, each call is one Raft entry, however fast the machine is. The first run fills the caches.
     workload.run(1, CALLS / 10).await?;
     let (idle, busy) = (workload.idle(Duration::from_secs(2)).await?, workload.run(1, CALLS).await?);

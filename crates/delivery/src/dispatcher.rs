@@ -6,22 +6,19 @@
 //! Never: an attempt without the group's lease.
 
 mod reading;
+mod running;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
-use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
-use tokio::sync::{oneshot, watch};
-use tokio::task::coop::unconstrained;
+use tokio::sync::watch;
 
 use bascule_authz::target_authz::DeliveryPermission;
-use bascule_model::ambient::{PortFuture, TaskKind};
+use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::put::DeliveryLag;
@@ -37,6 +34,7 @@ use bascule_targets::kind::MaySend;
 use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 use bascule_view::View;
 
+use self::running::{EndedAttempt, RunningAttempts};
 use crate::attempt::attempt;
 use crate::backlog_order::BacklogOrder;
 use crate::context::DeliveryContext;
@@ -56,7 +54,7 @@ use crate::permissions::{PermissionChecker, PermissionUpdate};
 use crate::read_ahead::ReadAhead;
 use crate::relay;
 use crate::retry_slots::RetrySlot;
-use crate::step_reporter::{AttemptDetails, StepReporter};
+use crate::step_reporter::StepReporter;
 use crate::target_checks::TargetChecks;
 use crate::unread_events::UnreadEvents;
 
@@ -85,7 +83,6 @@ enum DispatchExit {
     Deposed,
 }
 
-type EndedAttempt = (AttemptOutcome, AttemptDetails);
 type PendingReplies = PortFuture<'static, Result<Vec<Reply>, ProposeError>>;
 
 /// Dispatches one group's deliveries during one term.
@@ -116,7 +113,7 @@ struct DispatchState {
     lag: Option<DeliveryLag>,
     /// The control index that the view must reach before reading can continue.
     waits: Option<ControlIndex>,
-    attempts: FuturesUnordered<PortFuture<'static, (AttemptStart, EndedAttempt)>>,
+    attempts: RunningAttempts,
     answer: Option<PendingReplies>,
     /// The earliest time for the next proposal.
     next_commands: Millis,
@@ -224,7 +221,7 @@ impl Dispatcher {
             unread_events: UnreadEvents::default(),
             lag: None,
             waits: None,
-            attempts: FuturesUnordered::new(),
+            attempts: RunningAttempts::new(Arc::clone(&self.context.spawn)),
             answer: None,
             next_commands: now.plus(CHECKPOINT_INTERVAL_MS),
             held_back: false,
@@ -265,7 +262,7 @@ impl Dispatcher {
                 // must not delay it, because the next event of each ordering key waits for it.
                 biased;
                 answer = answered(&mut state.answer) => self.handle_replies(&mut state, answer)?,
-                Some((start, attempted)) = state.attempts.next() => self.report(&mut state, start, attempted),
+                () = state.attempts.any_ended() => {}
                 () = self.signal.changed() => {}
                 _ = changes.changed() => {}
                 _ = leadership.changed() => {}
@@ -408,9 +405,10 @@ impl Dispatcher {
             inline_bytes += known.as_ref().map_or(0, |event| counted_bytes(&event.frame));
             self.start(state, start, known.filter(|_| inline_bytes <= INLINE_LIMIT_BYTES), slot.take());
         }
+        state.attempts.continue_begun();
     }
 
-    /// Starts an attempt. If its event is `known`, it begins here, and gets a task only if it has to wait.
+    /// Starts an attempt. If its event is `known`, it begins here. Otherwise it must read the event, in its own task.
     fn start(
         &self,
         state: &mut DispatchState,
@@ -420,23 +418,20 @@ impl Dispatcher {
     ) {
         let (context, lead) = (Arc::clone(&self.context), (self.group, self.term));
         let (may_send, inline) = (Arc::clone(&state.may_send), known.is_some());
-        let lost = || (AttemptOutcome::internal("the attempt's task exited without an outcome"), Default::default());
-        let mut work = Box::pin(async move {
+        let work = Box::pin(async move {
             let _slot = slot;
             attempt(&context, lead, start, known, &may_send).await
         });
-        if inline && let Some(ended) = AssertUnwindSafe(unconstrained(&mut work)).catch_unwind().now_or_never() {
-            return self.report(state, start, ended.unwrap_or_else(|_| lost()));
+        if !inline {
+            state.attempts.spawn(vec![(start, work)]);
+        } else if let Some(ended) = state.attempts.begin((start, work)) {
+            self.report(state, start, ended);
         }
-        let (done, ended) = oneshot::channel();
-        // The dispatcher may have discarded its state by the time the attempt ends.
-        self.context.spawn.spawn(TaskKind::Attempt, Box::pin(async move { drop(done.send(work.await)) }));
-        state.attempts.push(Box::pin(async move { (start, ended.await.unwrap_or_else(|_| lost())) }));
     }
 
     /// Processes all finished attempts before the next step.
     fn report_finished(&self, state: &mut DispatchState) {
-        while let Some((start, attempted)) = state.attempts.next().now_or_never().flatten() {
+        for (start, attempted) in state.attempts.take_ended() {
             self.report(state, start, attempted);
         }
     }
@@ -558,7 +553,7 @@ impl Dispatcher {
         let left = || Duration::from_millis(STOP_LIMIT_MS.saturating_sub(self.context.clock.boot().since(ends)));
         while !state.attempts.is_empty() || state.answer.is_some() {
             tokio::select! {
-                Some((start, attempted)) = state.attempts.next() => self.report(&mut state, start, attempted),
+                () = state.attempts.any_ended() => self.report_finished(&mut state),
                 answer = answered(&mut state.answer) => if self.handle_replies(&mut state, answer).is_err() { return },
                 () = tokio::time::sleep(left()) => break,
             }

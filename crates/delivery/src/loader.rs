@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use smallvec::SmallVec;
+
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Sequence, Uid};
 use bascule_statemachine::codec::shard::{DetachReason, RefRow};
 use bascule_statemachine::ports::tables::Read;
+use bascule_statemachine::shard::new_events::NewEvents;
 use bascule_statemachine::shard::{self, read};
 use bascule_statemachine::table_ids::Table;
 use bascule_targets::code::DeadLetterCode;
@@ -100,7 +103,7 @@ pub fn events(
     let next_sequence = read::meta(rows)?.next_sequence;
     delivery_state.appended(Sequence(next_sequence.saturating_sub(1)));
     let found = read::pending_events(rows, from, EVENTS_CHUNK_ROWS)?;
-    let full = found.len() == EVENTS_CHUNK_ROWS;
+    let (full, mut rules) = (found.len() == EVENTS_CHUNK_ROWS, RuleTargets::of(lookup));
     for event in found {
         if delivery_state.wants_events().is_none() {
             return Ok(LoadProgress::More);
@@ -111,7 +114,7 @@ pub fn events(
         }
         let is_referenced =
             |target| Ok(event.stored.owners > 0 && read::reference(rows, target, event.sequence)?.is_some());
-        let deliveries = load_event(lookup, delivery_state, &event, is_referenced)?;
+        let deliveries = load_event(&mut rules, delivery_state, &event, is_referenced)?;
         read_ahead.keep(event.sequence, event.stored, deliveries);
     }
     if full {
@@ -132,7 +135,8 @@ pub fn recent(
     lookup: &dyn Lookup,
     delivery_state: &mut GroupDeliveryState,
 ) -> Result<Vec<read::PendingEvent>, Error> {
-    let mut loaded = Vec::new();
+    let mut loaded = Vec::with_capacity(recent.entries.iter().map(NewEvents::count).sum());
+    let mut rules = RuleTargets::of(lookup);
     for entry in recent.entries {
         if delivery_state.wants_recent_events().is_none_or(|from| from.0 < entry.sequences.start) {
             break;
@@ -142,7 +146,7 @@ pub fn recent(
             let event = event.filter(|event| event.stored.stamped_at() <= lookup.index());
             let Some((event, from)) = event.zip(delivery_state.wants_events()) else { return Ok(loaded) };
             if event.sequence >= from {
-                load_event(lookup, delivery_state, &event, |_| Ok(false))?;
+                load_event(&mut rules, delivery_state, &event, |_| Ok(false))?;
                 loaded.push(event);
             }
         }
@@ -151,18 +155,34 @@ pub fn recent(
     Ok(loaded)
 }
 
+/// Looks up the targets of each rule once for all events that are loaded together.
+struct RuleTargets<'a> {
+    lookup: &'a dyn Lookup,
+    known: BTreeMap<Uid, Option<Vec<LaneTarget>>>,
+}
+
+impl<'a> RuleTargets<'a> {
+    fn of(lookup: &'a dyn Lookup) -> Self {
+        Self { lookup, known: BTreeMap::new() }
+    }
+
+    fn get(&mut self, rule: Uid) -> Option<&[LaneTarget]> {
+        self.known.entry(rule).or_insert_with(|| self.lookup.targets_of(rule)).as_deref()
+    }
+}
+
 /// Returns the number of deliveries that it added.
 fn load_event(
-    lookup: &dyn Lookup,
+    rules: &mut RuleTargets<'_>,
     delivery_state: &mut GroupDeliveryState,
     event: &read::PendingEvent,
     is_referenced: impl Fn(Uid) -> Result<bool, Error>,
 ) -> Result<usize, Error> {
     let index = event.stored.stamped_at();
     let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
-    let mut pending = Vec::new();
+    let mut pending = SmallVec::<[LaneTarget; 2]>::new();
     for rule in event.stored.stamp.rules.iter().copied().map(Uid) {
-        let Some(targets) = lookup.targets_of(rule) else {
+        let Some(targets) = rules.get(rule) else {
             if !is_done(rule) {
                 delivery_state.rule_gone(event.sequence, rule);
             }
@@ -177,7 +197,7 @@ fn load_event(
                 continue;
             }
             if !is_referenced(target.uid)? {
-                pending.push(target);
+                pending.push(*target);
             }
         }
     }

@@ -68,6 +68,14 @@ impl Subkey {
     ) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
         decrypt(&self.key, counter, associated, encrypted)
     }
+
+    /// Like [`Subkey::decrypt`], for a wrapped key.
+    pub(crate) fn decrypt_key(&self, counter: u64, associated: &[u8], wrapped: &[u8]) -> Result<Secret, DecryptError> {
+        let wrapped: [u8; Secret::LEN_BYTES + TAG_BYTES] = wrapped.try_into().map_err(|_| DecryptError::Unauthentic)?;
+        let mut buffer = Zeroizing::new(wrapped);
+        let key = self.key.open_in_place(nonce(counter), Aad::from(associated), &mut *buffer);
+        key.ok().and_then(|key| Secret::from_slice(key)).ok_or(DecryptError::Unauthentic)
+    }
 }
 
 impl fmt::Debug for Subkey {

@@ -2,6 +2,7 @@
 
 use bascule_model::id::{ClusterId, EventId};
 use bascule_model::uid::Uid;
+use smallvec::SmallVec;
 
 /// The kind of encrypted data. The numbers are stored, so never reuse or change them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -60,16 +61,15 @@ pub struct FrameContext {
     pub stamp_hash: [u8; 16],
 }
 
-/// Bytes of an encoded context.
-pub(crate) const CONTEXT_BYTES: usize = LABEL.len() + 1 + 16 + 8 + 16 + 1 + 16;
+/// Associated data. A context, a frame's head and a slot's header fit without an allocation.
+pub(crate) type Associated = SmallVec<[u8; 256]>;
+
 const LABEL: &[u8; 13] = b"bascule frame";
 
 impl FrameContext {
     /// Encodes all fields at a fixed width so that the encoding is unambiguous.
-    pub(crate) fn encode(&self, format: u8) -> Vec<u8> {
-        // The frame appends the fields of its header.
-        let mut bytes = Vec::with_capacity(CONTEXT_BYTES + crate::frame::SIZED_HEAD_BYTES);
-        bytes.extend_from_slice(LABEL);
+    pub(crate) fn encode(&self, format: u8) -> Associated {
+        let mut bytes = Associated::from_slice(LABEL);
         bytes.push(format);
         bytes.extend_from_slice(&self.cluster.0);
         bytes.extend_from_slice(&self.bus.0.to_be_bytes());

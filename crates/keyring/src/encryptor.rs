@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bascule_model::ambient::{Entropy, NoEntropy};
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 use crate::context::FrameContext;
 use crate::data_keys::{DataKey, SALT_BYTES};
@@ -83,7 +84,7 @@ impl FrameEncryptor {
         let associated = head.associated(context);
         let content = Secret::generate(self.nonces.entropy())?;
         let (salt, counter) = self.nonces.take()?;
-        let mut slots = Vec::with_capacity(keys.len());
+        let mut slots = SmallVec::<[_; 1]>::with_capacity(keys.len());
         for key in keys {
             let subkey = key.subkey(&salt)?;
             key.remember(salt, &subkey);

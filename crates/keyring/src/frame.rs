@@ -18,7 +18,7 @@ use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
 use crate::compression;
-use crate::context::FrameContext;
+use crate::context::{Associated, FrameContext};
 use crate::data_keys::{DataKey, SALT_BYTES};
 use crate::error::{DecryptError, Error};
 use crate::limits::{FRAME_LIMIT_SLOTS, PAYLOAD_LIMIT_BYTES};
@@ -81,10 +81,10 @@ impl Head {
         }
     }
 
-    fn write_fields(self, out: &mut Vec<u8>) {
+    fn write_fields(self, out: &mut impl Extend<u8>) {
         if let Self::Sized { bytes, codec } = self {
-            out.extend_from_slice(&bytes.to_be_bytes());
-            out.push(codec);
+            out.extend(bytes.to_be_bytes());
+            out.extend([codec]);
         }
     }
 
@@ -97,7 +97,7 @@ impl Head {
     }
 
     /// Returns the associated data of the slots and the ciphertext.
-    pub(crate) fn associated(self, context: &FrameContext) -> Vec<u8> {
+    pub(crate) fn associated(self, context: &FrameContext) -> Associated {
         let mut associated = context.encode(self.format());
         self.write_fields(&mut associated);
         associated
@@ -213,18 +213,19 @@ pub(crate) fn make_slot(
     (salt, counter): (&[u8; SALT_BYTES], u64),
     (subkey, commitment): (&Subkey, &[u8; COMMITMENT_BYTES]),
 ) -> Result<[u8; SLOT_BYTES], Error> {
-    let mut clear = Vec::with_capacity(CLEAR_BYTES);
-    clear.extend_from_slice(key.as_bytes());
-    clear.extend_from_slice(salt);
-    clear.extend_from_slice(&counter.to_be_bytes());
-    clear.extend_from_slice(commitment);
+    let associated = joined(&[associated, key.as_bytes(), salt, &counter.to_be_bytes(), commitment]);
     let mut slot = [0; SLOT_BYTES];
-    slot[..CLEAR_BYTES].copy_from_slice(&clear);
+    slot[..CLEAR_BYTES].copy_from_slice(&associated[associated.len() - CLEAR_BYTES..]);
     slot[CLEAR_BYTES..SLOT_BYTES - TAG_BYTES].copy_from_slice(content.expose());
-    let associated = [associated, &clear].concat();
     let tag = subkey.encrypt(counter, &associated, &mut slot[CLEAR_BYTES..SLOT_BYTES - TAG_BYTES])?;
     slot[SLOT_BYTES - TAG_BYTES..].copy_from_slice(&tag);
     Ok(slot)
+}
+
+fn joined(parts: &[&[u8]]) -> Associated {
+    let mut all = Associated::new();
+    parts.iter().for_each(|part| all.extend_from_slice(part));
+    all
 }
 
 pub(crate) const fn too_many(count: usize) -> Error {
@@ -281,10 +282,9 @@ impl KeySlot<'_> {
         if !subkey.commits_to(commitment) {
             return Err(DecryptError::Unauthentic);
         }
-        let associated = [associated, clear].concat();
-        let content = subkey.decrypt(u64::from_be_bytes(*counter), &associated, wrapped)?;
+        let content = subkey.decrypt_key(u64::from_be_bytes(*counter), &joined(&[associated, clear]), wrapped)?;
         key.remember(*salt, &subkey);
-        Secret::from_slice(&content).ok_or(DecryptError::Unauthentic)
+        Ok(content)
     }
 }
 

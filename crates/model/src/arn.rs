@@ -207,6 +207,12 @@ impl Arn {
         name.map_or(Ok(None), |name| self.scoped_name(name, DestinationName::parse))
     }
 
+    /// Returns the log group's name, without the suffix for its streams, or `None` if this is not a log group ARN.
+    #[must_use]
+    pub fn log_group_name(&self) -> Option<&str> {
+        self.resource_of("logs", "log-group").map(|name| name.strip_suffix(LOG_STREAMS).unwrap_or(name))
+    }
+
     /// Returns the text after `kind/` or `kind:`, if the service and resource type match.
     #[must_use]
     pub fn resource_of(&self, service: &str, kind: &str) -> Option<&str> {
@@ -217,7 +223,7 @@ impl Arn {
     }
 
     fn scoped_name<T>(&self, name: &str, parse: impl FnOnce(&str) -> Result<T, Fault>) -> Result<Option<T>, Fault> {
-        if self.scope().is_none() {
+        if self.account.is_none() || !is_partition(&self.partition) || !is_region(&self.region) {
             return Err(Fault::invalid("Arn", "it must include a region and an account", &self.to_string()));
         }
         parse(name).map(Some)
@@ -238,10 +244,10 @@ impl Arn {
         if let Ok(Some(name)) = self.destination_name() {
             return Some(Self::destination(&scope, &name));
         }
+        if let Some(name) = self.log_group_name() {
+            return Self::log_group(&scope, name).ok();
+        }
         match (self.service.as_str(), self.resource.split_once(['/', ':'])?) {
-            ("logs", ("log-group", name)) => {
-                Self::log_group(&scope, name.strip_suffix(LOG_STREAMS).unwrap_or(name)).ok()
-            }
             ("bascule", ("target", name)) => Some(Self { resource: format!("target/{name}"), ..self.clone() }),
             ("events", _) => {
                 if let Some(name) = self.resource.strip_prefix("connection/") {

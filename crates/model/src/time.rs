@@ -1,6 +1,6 @@
 //! Wall-clock and boot-clock times in milliseconds, with RFC 3339 conversion.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use jiff::civil::DateTime;
 use jiff::{SignedDuration, Timestamp};
@@ -29,11 +29,20 @@ impl Millis {
     /// The whole-second RFC 3339 form that EventBridge writes into `time`, for example `2026-11-23T09:30:00Z`.
     #[must_use]
     pub fn rfc3339_seconds(self) -> String {
+        // Some callers add milliseconds.
+        let mut text = String::with_capacity("2026-11-23T09:30:00.000Z".len());
+        self.push_rfc3339_seconds(&mut text);
+        text
+    }
+
+    /// Appends what [`Millis::rfc3339_seconds`] returns.
+    pub fn push_rfc3339_seconds(self, text: &mut String) {
         let seconds = i64::try_from(self.min(Self::LAST).0 / 1000).unwrap_or_default();
-        match Timestamp::from_second(seconds) {
-            Ok(stamp) => stamp.to_string(),
-            Err(_) => format!("{}Z", EPOCH.saturating_add(SignedDuration::from_secs(seconds))),
-        }
+        // Writing to a `String` cannot fail.
+        let _ = match Timestamp::from_second(seconds) {
+            Ok(stamp) => write!(text, "{stamp}"),
+            Err(_) => write!(text, "{}Z", EPOCH.saturating_add(SignedDuration::from_secs(seconds))),
+        };
     }
 
     /// Reads an RFC 3339 time with any offset.

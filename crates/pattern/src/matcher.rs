@@ -155,6 +155,13 @@ impl Scratch {
         self.marks.machine.name()
     }
 
+    /// Whether `text` is a JSON object that [`Matcher::find_in`] accepts, with nothing after its closing brace.
+    pub fn is_object(&mut self, text: &str) -> bool {
+        self.begin(text, 0);
+        let outlines = self.marks.read(text.as_bytes(), 1, 0).ok();
+        outlines.and_then(|outlines| outlines.end()).is_some_and(|end| end + 1 == text.len())
+    }
+
     /// Resets the buffers for a new event. Periodically frees buffers that are much larger than recent events need.
     fn begin(&mut self, text: &str, places: usize) {
         self.events += 1;

@@ -178,12 +178,23 @@ pub const fn is_clear(payload: &raft::Payload) -> bool {
 /// Encodes an entry's payload. The log stores the log id separately.
 #[must_use]
 pub fn payload(payload: &raft::Payload) -> Bytes {
-    let (payload, records) = match payload {
-        raft::Payload::Blank => (Payload::Blank(Blank {}), Bytes::new()),
-        raft::Payload::Normal(proposal) => (Payload::Normal(proposal.bytes.clone()), proposal.records.clone()),
-        raft::Payload::Membership(membership) => (Payload::Membership(wire_membership(membership)), Bytes::new()),
+    let payload = match payload {
+        raft::Payload::Blank => Payload::Blank(Blank {}),
+        raft::Payload::Normal(proposal) => return proposal.encoded.clone(),
+        raft::Payload::Membership(membership) => Payload::Membership(wire_membership(membership)),
     };
-    codec::encode(&Entry { payload: Some(payload), records })
+    codec::encode(&Entry { payload: Some(payload), records: Bytes::new() })
+}
+
+/// Encodes a new proposal, which then keeps only that one buffer in memory.
+pub(crate) fn proposal(bytes: Bytes, clear: bool, records: Bytes) -> raft::Proposal {
+    let (command_bytes, records_bytes) = (bytes.len(), records.len());
+    let encoded = codec::encode(&Entry { payload: Some(Payload::Normal(bytes)), records });
+    // The version and the field's key precede the length.
+    let start = 2 + prost::length_delimiter_len(command_bytes);
+    let (bytes, records) =
+        (encoded.slice(start..start + command_bytes), encoded.slice(encoded.len() - records_bytes..));
+    raft::Proposal { bytes, clear, records, encoded }
 }
 
 /// Decodes an entry's payload. `clear` is true if it was stored without further encryption.
@@ -191,10 +202,10 @@ pub fn payload(payload: &raft::Payload) -> Bytes {
 /// # Errors
 /// Fails if the bytes are not a valid encoding.
 pub fn read_payload(bytes: &Bytes, clear: bool) -> Result<raft::Payload, EncodeError> {
-    let Entry { payload, records } = read("entry", bytes)?;
+    let (Entry { payload, records }, encoded) = (read("entry", bytes)?, bytes.clone());
     match payload {
         Some(Payload::Blank(Blank {})) => Ok(raft::Payload::Blank),
-        Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear, records })),
+        Some(Payload::Normal(bytes)) => Ok(raft::Payload::Normal(raft::Proposal { bytes, clear, records, encoded })),
         Some(Payload::Membership(wire)) => our_membership(wire).map(raft::Payload::Membership),
         None => Err(EncodeError::Invalid { what: "entry", why: "it has no payload".to_owned() }),
     }
@@ -256,7 +267,12 @@ mod tests {
         }
         let proposal = raft::Proposal::new(Bytes::from_static(b"command"), true);
         assert_eq!(payload(&raft::Payload::Normal(proposal.clone())), "\x01\x12\x07command", "the form at level 0");
-        let proposal = raft::Proposal { records: Bytes::from_static(b"records"), ..proposal };
+        for (bytes, records) in [(0, 0), (1, 0), (127, 128), (128, 1), (70_000, 300)] {
+            let (bytes, records) = (Bytes::from(vec![7; bytes]), Bytes::from(vec![8; records]));
+            let made = super::proposal(bytes.clone(), true, records.clone());
+            assert_eq!((&made.bytes, &made.records), (&bytes, &records));
+            assert_eq!(read_payload(&made.encoded, true).unwrap(), raft::Payload::Normal(made));
+        }
         for payload_in in [raft::Payload::Blank, raft::Payload::Normal(proposal), raft::Payload::Membership(membership)]
         {
             assert_eq!(read_payload(&payload(&payload_in), true).unwrap(), payload_in);

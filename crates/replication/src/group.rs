@@ -7,6 +7,7 @@
 mod apply_backlog;
 mod backup;
 mod early_election;
+mod heartbeats;
 mod inbound;
 mod members;
 mod stalls;
@@ -473,14 +474,6 @@ fn wait_failure(error: &WaitError, goal: &str, limit: Duration) -> String {
     }
 }
 
-/// Returns how long a Raft heartbeat can be postponed without triggering an election. A quarter of the interval is left
-/// for timers that fire late.
-fn heartbeat_min_interval(timing: Timing) -> Option<u64> {
-    let Timing { heartbeat_ms, election_min_ms, .. } = timing;
-    let room_ms = election_min_ms.saturating_sub(heartbeat_ms + heartbeat_ms.div_ceil(4) + 1);
-    Some(heartbeat_ms.min(room_ms)).filter(|spared| *spared > 0)
-}
-
 fn config(group: GroupId, timing: Timing) -> Result<openraft::Config, StartError> {
     let config = openraft::Config {
         cluster_name: group.to_string(),
@@ -497,7 +490,7 @@ fn config(group: GroupId, timing: Timing) -> Result<openraft::Config, StartError
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         // Skip heartbeats while appends show that the leader is alive, if the election timeout allows it.
-        heartbeat_min_interval: heartbeat_min_interval(timing),
+        heartbeat_min_interval: heartbeats::min_interval_ms(timing),
         install_snapshot_timeout: SNAPSHOT_LIMIT_MS,
         ..openraft::Config::default()
     };

@@ -26,6 +26,7 @@ mod node_queries;
 mod overview;
 mod progress_checks;
 mod propose;
+mod raft_heartbeats;
 mod rebalancer;
 mod repair;
 mod states;
@@ -89,7 +90,7 @@ use crate::peer_table::PeerTable;
 use crate::peers::{AuditLogHandler, Peers};
 use crate::progress::reported::ReportedProgress;
 use crate::proposer::ProposerHandle;
-use crate::raft::{Peer, Proposal};
+use crate::raft::Peer;
 use crate::read_index_batch::ReadIndexBatcher;
 use crate::runtime;
 use crate::slot_wait::wait_for_slot;
@@ -337,6 +338,7 @@ impl Groups {
     fn spawn_maintenance(self: &Arc<Self>, spawn: &dyn Spawn, retention: LogRetention, stopped: watch::Receiver<bool>) {
         spawn.spawn(TaskKind::Maintenance, Box::pin(log_compaction::run(Arc::clone(self), retention, stopped.clone())));
         spawn.spawn(TaskKind::Membership, Box::pin(heartbeat_loop::run(Arc::clone(self), stopped.clone())));
+        spawn.spawn(TaskKind::Membership, Box::pin(raft_heartbeats::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Membership, Box::pin(lost_leaders::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(progress_checks::run(Arc::clone(self), stopped.clone())));
         spawn.spawn(TaskKind::Maintenance, Box::pin(hangs::run(Arc::clone(self), stopped.clone())));
@@ -468,7 +470,7 @@ impl Groups {
         }
         let mut records = EntryRecords::default();
         records.push(0..1, &change.record);
-        let proposal = Proposal { bytes, clear: false, records: records.finish(&*self.control.audit, group)? };
+        let proposal = crate::encode::proposal(bytes, false, records.finish(&*self.control.audit, group)?);
         match self.control.group.propose(proposal, change.only_in_term).await? {
             (_, ApplyReply::Control(reply)) => Ok(reply),
             _ => Err(ProposeError::Unknown { group, why: "the state machine returned no reply".to_owned() }),

@@ -23,6 +23,7 @@ use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::shard::reply::Reply;
 
 use crate::batch_target::{self, Load};
+use crate::encode;
 use crate::entry_records::EntryRecords;
 use crate::group::Group;
 use crate::limits::{
@@ -30,7 +31,6 @@ use crate::limits::{
     GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES, QUEUED_LIMIT_MS,
 };
 use crate::machine::ApplyReply;
-use crate::raft::Proposal;
 use crate::runtime;
 use crate::time::GroupTime;
 
@@ -309,7 +309,7 @@ impl Proposer {
         let bytes = codec::encode(&entry);
         let (id, waiting) = (self.id, Arc::clone(&self.waiting));
         let submitted = match self.records.finish(&*self.audit, id) {
-            Ok(records) => self.group.submit(Proposal { bytes, clear, records }, only_in_term).await,
+            Ok(records) => self.group.submit(encode::proposal(bytes, clear, records), only_in_term).await,
             Err(error) => Err(error),
         };
         match submitted {

@@ -16,13 +16,15 @@ pub struct Proposal {
     pub clear: bool,
     /// The encrypted audit records of the commands. Empty below feature level 1.
     pub records: Bytes,
+    /// The encoded payload, of which the other fields are parts. The log and all peers share it.
+    pub(crate) encoded: Bytes,
 }
 
 impl Proposal {
     /// Creates a proposal without audit records.
     #[must_use]
-    pub const fn new(bytes: Bytes, clear: bool) -> Self {
-        Self { bytes, clear, records: Bytes::new() }
+    pub fn new(bytes: Bytes, clear: bool) -> Self {
+        crate::encode::proposal(bytes, clear, Bytes::new())
     }
 }
 

@@ -132,7 +132,8 @@ pub fn kind(stored: &bascule_view::Connection) -> Option<AuthKind> {
     KINDS.iter().find(|(_, kind)| *kind == stored).map(|(kind, _)| *kind)
 }
 
-/// Returns the connection with its secrets, for delivery. Call it for each use, so that disabling its key takes effect.
+/// Returns the connection with its secrets, for delivery. The result may be kept for one view, unless the connection has
+/// a customer-managed key, which its provider can revoke at any time.
 ///
 /// # Errors
 /// Fails if it is deauthorized, or if its customer-managed key cannot be used.

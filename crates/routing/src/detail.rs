@@ -1,23 +1,34 @@
 //! Validates, without recursion, that an event's detail is one JSON object of limited depth.
 
-use serde_json::value::RawValue;
+use std::cell::RefCell;
 
 use bascule_model::event::EntryRefusal;
+use bascule_pattern::matcher::Scratch;
 
 use crate::limits::DETAIL_LIMIT_LEVELS;
 
+thread_local! {
+    static SCRATCH: RefCell<Scratch> = RefCell::default();
+}
+
 /// Returns the object's text without surrounding whitespace.
 pub(crate) fn check(detail: &str) -> Result<&str, EntryRefusal> {
-    // Check the depth first, so that the JSON parser's work is bounded.
+    let text = detail.trim_matches([' ', '\t', '\n', '\r']);
+    if is_object(text) {
+        return Ok(text);
+    }
     if is_too_deep(detail) {
         let reason = format!("Detail must have at most {DETAIL_LIMIT_LEVELS} levels.");
         return Err(EntryRefusal::argument("Detail", &reason));
     }
-    let Ok(raw) = serde_json::from_str::<&RawValue>(detail) else {
-        return Err(EntryRefusal::malformed_detail());
-    };
-    let text = raw.get();
-    if text.starts_with('{') { Ok(text) } else { Err(EntryRefusal::malformed_detail()) }
+    Err(EntryRefusal::malformed_detail())
+}
+
+/// Whether `text` is a JSON object of at most [`DETAIL_LIMIT_LEVELS`] levels, with nothing after its closing brace.
+/// The matcher's reader is several times as fast as a parser.
+#[must_use]
+pub fn is_object(text: &str) -> bool {
+    SCRATCH.with_borrow_mut(|scratch| scratch.is_object(text))
 }
 
 /// Whether a detail has more than [`DETAIL_LIMIT_LEVELS`] levels.
@@ -84,6 +95,9 @@ mod tests {
             ("{'a':1}", false),
             ("{\"a\":NaN}", false),
             ("{\"a\":01}", false),
+            ("{}\u{c}", false),
+            ("\u{feff}{}", false),
+            (r#"{"a":"\ud800","b":1e999}"#, true),
         ] {
             assert_eq!(check(detail).is_ok(), good, "{}", &detail[..detail.len().min(60)]);
         }

@@ -3,6 +3,8 @@
 //! Fields and their order are those of the user guide's page on event structure
 //! (<https://docs.aws.amazon.com/eventbridge/latest/userguide/aws-events.html>).
 
+use std::fmt::Write as _;
+
 use bascule_model::arn::Scope;
 use bascule_model::event::{Entry, EntryRefusal};
 use bascule_model::id::EventId;
@@ -15,9 +17,8 @@ use crate::detail;
 #[derive(Debug)]
 pub struct Envelope<'e> {
     entry: &'e Entry,
-    id: String,
-    account: String,
-    time: String,
+    /// The id, the account and the time, in one allocation. Each has a fixed length.
+    generated: String,
     region: &'e str,
     detail: &'e str,
     /// The ordering key and the number of its account. They are not part of the JSON.
@@ -26,6 +27,9 @@ pub struct Envelope<'e> {
 
 /// The only envelope version.
 const VERSION: &str = "0";
+const ID_END: usize = 36;
+const ACCOUNT_END: usize = ID_END + 12;
+const TIME_END: usize = ACCOUNT_END + 20;
 
 impl<'e> Envelope<'e> {
     /// Builds the envelope of an entry. The time defaults to `now` and is truncated to seconds.
@@ -33,11 +37,13 @@ impl<'e> Envelope<'e> {
     /// # Errors
     /// Fails if the detail is not a JSON object or is nested too deeply.
     pub fn of(entry: &'e Entry, id: EventId, scope: &'e Scope, now: Millis) -> Result<Self, EntryRefusal> {
+        let mut generated = String::with_capacity(TIME_END);
+        // Writing to a `String` cannot fail.
+        let _ = write!(generated, "{id}{}", scope.account());
+        entry.time.unwrap_or(now).push_rfc3339_seconds(&mut generated);
         Ok(Self {
             entry,
-            id: id.to_string(),
-            account: scope.account().to_string(),
-            time: entry.time.unwrap_or(now).rfc3339_seconds(),
+            generated,
             region: scope.region(),
             detail: detail::check(&entry.detail)?,
             ordering_key: (0, String::new()),
@@ -49,11 +55,11 @@ impl<'e> Envelope<'e> {
     pub fn fields(&self) -> [(&'static str, EnvelopeValue<'_>); 8] {
         [
             ("version", EnvelopeValue::Text(VERSION)),
-            ("id", EnvelopeValue::Text(&self.id)),
+            ("id", EnvelopeValue::Text(&self.generated[..ID_END])),
             ("detail-type", EnvelopeValue::Text(&self.entry.detail_type)),
             ("source", EnvelopeValue::Text(&self.entry.source)),
-            ("account", EnvelopeValue::Text(&self.account)),
-            ("time", EnvelopeValue::Text(&self.time)),
+            ("account", EnvelopeValue::Text(&self.generated[ID_END..ACCOUNT_END])),
+            ("time", EnvelopeValue::Text(self.time())),
             ("region", EnvelopeValue::Text(self.region)),
             ("resources", EnvelopeValue::Texts(&self.entry.resources)),
         ]
@@ -76,7 +82,7 @@ impl<'e> Envelope<'e> {
     /// The event's time, in RFC 3339 form.
     #[must_use]
     pub fn time(&self) -> &str {
-        &self.time
+        &self.generated[ACCOUNT_END..]
     }
 
     /// The detail's key and text.

@@ -239,9 +239,7 @@ impl EventPublisher {
             Some(view) => view,
             None => return Err(Error::Stale { view: self.view_store.current().index, asked: at_least }),
         };
-        if view.cluster.is_none() {
-            return Err(Error::NotInitialised);
-        }
+        let scope = view.cluster.as_ref().ok_or(Error::NotInitialised)?.scope.of_account(account);
         let mut results = Vec::with_capacity(entries.len());
         let (mut batch, mut warnings) = (Vec::with_capacity(entries.len()), Vec::new());
         // One system call serves all entries.
@@ -249,7 +247,7 @@ impl EventPublisher {
         let drawn = self.fill_random(random.as_flattened_mut());
         for (at, (entry, random)) in entries.iter().zip(random).enumerate() {
             let id = drawn.clone().map(|()| EventId::from_random(random));
-            results.push(match self.prepare(&view, permits, account, (entry, id), mode).await {
+            results.push(match self.prepare(&view, permits, &scope, (entry, id), mode).await {
                 Ok((id, admitted, invalid)) => {
                     warnings.extend(invalid.map(|invalid| (at, invalid)));
                     batch.extend(admitted.map(|admitted| admitted.numbered(positions[at] as u64)));
@@ -311,7 +309,7 @@ impl EventPublisher {
         &self,
         view: &View,
         permits: &Permits,
-        account: AccountId,
+        scope: &Scope,
         (entry, id): (&Entry, Result<EventId, EntryError>),
         mode: PutMode,
     ) -> Result<(EventId, Option<Admitted>, Option<Invalid>), EntryError> {
@@ -321,13 +319,9 @@ impl EventPublisher {
         if !(view.is_emulator && entry.source.starts_with("aws.")) {
             entry.check_from_outside()?;
         }
-        let bus = permits.bus(find_bus(view, account, entry)?)?;
+        let bus = permits.bus(find_bus(view, scope.account(), entry)?)?;
         audit::refuse_other_events(&bus)?;
-        let scope = match &view.cluster {
-            Some(cluster) => cluster.scope.of_account(account),
-            None => return Err(EntryError::NoLeader),
-        };
-        self.prepare_for(view, bus, &scope, (entry, id?), false, mode).await
+        self.prepare_for(view, bus, scope, (entry, id?), false, mode).await
     }
 
     /// Does that for an entry whose sender may use its source and `bus`. The event gets the account of `scope`.

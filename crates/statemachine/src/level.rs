@@ -80,6 +80,8 @@ pub enum Feature {
     DeadLetterQueueRedrive,
     /// A bus keeps any number of dead letters and quarantined events.
     DeadLettersUnlimited,
+    /// An event gets its entry in the index by id only once it gets a reference.
+    DeferredIndex,
     /// Deliveries to a FIFO queue are deduplicated by their content if the queue asks for that, or by a schedule's id.
     DeliveryDeduplication,
     /// The delivery log of a bus, log deliveries and log policies.
@@ -298,7 +300,7 @@ impl Feature {
             // Not released.
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
-            Self::BacklogOrder | Self::BrokenLinks | Self::RelayedCalls => 4,
+            Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::Unassigned => HIGHEST + 1,
         }

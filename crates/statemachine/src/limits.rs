@@ -12,6 +12,8 @@ pub const DETACH_REWRITE_LIMIT_BYTES: usize = 32 * 1024 * 1024;
 pub const CHECKPOINT_OUTCOMES_LIMIT_ROWS: usize = 4_096;
 /// Maximum event rows that the watermark passes in one checkpoint.
 pub const CHECKPOINT_STEP_LIMIT_ROWS: usize = 4_096;
+/// Only this many events from the watermark on can lack their entry in the index by id. A look-up reads them all.
+pub const DEFERRED_INDEX_LIMIT_EVENTS: u64 = 4_096;
 /// Maximum rows with payloads that one step of a table scan returns.
 pub const SCAN_CHUNK_ROWS: usize = 64;
 /// Maximum messages per receive.

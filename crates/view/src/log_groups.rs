@@ -27,8 +27,7 @@ pub const AHEAD_LIMIT_MS: u64 = 2 * 3_600_000;
 /// Returns the log group that an ARN names, if it was created in this cluster.
 #[must_use]
 pub fn of_arn<'a>(view: &'a View, arn: &Arn) -> Option<&'a Arc<Resource>> {
-    let canonical = arn.canonical();
-    view.resource(KIND, view.account_here(arn)?, canonical.resource_of("logs", KIND)?)
+    view.resource(KIND, view.account_here(arn)?, arn.log_group_name()?)
 }
 
 /// Returns what has written to a group, if that was created by its first write. An unreadable list gives a source

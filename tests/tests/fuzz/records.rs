@@ -39,7 +39,13 @@ fn shard_corpus() -> Vec<Vec<u8>> {
     let attribute = shard::Attribute { name: "ERROR_CODE".to_owned(), value: "TIMEOUT".to_owned() };
     let receipt = shard::Receipt { queue: 5, sequence: 9, target: 12, received: 1 };
     let kinds = [
-        shard::Kind::Append(shard::Append { events: vec![event(), event()], token: None, origin: None, guards: None }),
+        shard::Kind::Append(shard::Append {
+            events: vec![event(), event()],
+            token: None,
+            origin: None,
+            guards: None,
+            defers_index: false,
+        }),
         shard::Kind::Checkpoint(shard::Checkpoint { watermark: 9, outcomes: vec![outcome] }),
         shard::Kind::Detach(shard::Detach {
             target: 12,
@@ -76,7 +82,7 @@ fn shard_corpus() -> Vec<Vec<u8>> {
         shard::Kind::Tombstone(shard::Tombstone { uid: 5 }),
     ];
     let commands: Vec<_> = kinds.into_iter().map(|kind| shard::Command { kind: Some(kind) }).collect();
-    let row = shard::EventRow { event: Some(event()), accepted_ms: 1 << 41, owners: 2, body: None };
+    let row = shard::EventRow { event: Some(event()), accepted_ms: 1 << 41, owners: 2, ..Default::default() };
     let message = shard::MessageRow {
         event_id: Bytes::from_static(&[7; 16]),
         enqueued_ms: 1 << 41,

@@ -24,6 +24,7 @@ use bascule_statemachine::codec::shard::{
 };
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose, ProposeError};
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::reply::{Reply, SettleResult};
@@ -103,6 +104,10 @@ impl Client {
 
     fn is_archiving(&self) -> bool {
         self.archiving.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn defers_index(&self) -> bool {
+        self.bug.level() >= Feature::DeferredIndex.level()
     }
 
     pub(crate) async fn wait(&self, from_ms: u64, to_ms: u64) {
@@ -195,7 +200,8 @@ impl Client {
             let (event, keyed) = (self.rng.bytes(), self.rng.per_mille(400));
             let began = self.history.tick();
             let archived = self.is_archiving() && self.rng.per_mille(700);
-            let append = append(event, rules, queued, keyed, archived);
+            let append = Append { defers_index: self.defers_index(), ..append(event, rules, queued, keyed, archived) };
+            let append = shard::Command { kind: Some(shard::Kind::Append(append)) };
             let commands = [append, shard::Command::audit_record(event.to_vec().into())];
             let acked = if keyed { self.put_keyed(event, &commands).await } else { self.put_once(&commands).await };
             let (targets, ended) = (targets_of(rules), self.history.tick());
@@ -287,13 +293,13 @@ fn acked(group: GroupId, replies: &[Reply]) -> Acked {
     }
 }
 
-fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: bool) -> shard::Command {
+fn append(event: [u8; 16], rules: &[u64], queued: bool, keyed: bool, archived: bool) -> Append {
     let direct = queued.then_some(DirectTarget { target: 31, queue: QUEUE, rule: 30 }).into_iter().collect();
     let rules: BTreeSet<u64> = rules.iter().copied().collect();
     let archives = archived.then(|| shard::ArchiveStamp { uids: vec![ARCHIVE], bytes: 6, ..Default::default() });
     let stamp = Stamp { control_index: 1, rules: rules.into_iter().collect(), direct, archives, ..Stamp::default() };
     let (events, token) = (vec![event_of(event, stamp)], keyed.then(|| token_of(event, event)));
-    shard::Command { kind: Some(shard::Kind::Append(Append { events, token, origin: None, guards: None })) }
+    Append { events, token, ..Append::default() }
 }
 
 pub(crate) fn token_of(mac: [u8; 16], event: [u8; 16]) -> Token {

@@ -67,6 +67,14 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 18] = [
 ];
 
 impl InjectedBug {
+    /// The feature level of the cluster. Two bugs are the behavior of an older one.
+    pub(crate) const fn level(self) -> u32 {
+        match self {
+            Self::DroppedBacklog | Self::UnreachableIsEmpty => 3,
+            _ => bascule_statemachine::level::HIGHEST,
+        }
+    }
+
     /// Returns a description of the fault.
     pub(crate) const fn description(self) -> &'static str {
         match self {

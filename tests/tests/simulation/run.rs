@@ -18,7 +18,6 @@ use bascule_replication::runtime;
 use bascule_statemachine::codec::control::{AdmitFirst, Command, DataKey, Init, Kind, NodeState, Quotas};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
-use bascule_statemachine::level;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
 use bascule_statemachine::shard::read;
 
@@ -294,11 +293,7 @@ async fn form(sim: &SimState, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, S
         }),
         organization: None,
         first: Some(Box::new(AdmitFirst { node: 1, zone: "a".to_owned(), facts: Some(facts("n1")) })),
-        level: if matches!(sim.env.bug, InjectedBug::DroppedBacklog | InjectedBug::UnreachableIsEmpty) {
-            3
-        } else {
-            level::HIGHEST
-        },
+        level: sim.env.bug.level(),
     };
     let reached = sim.client.reach().ok_or("nobody is up")?;
     let command = Command { kind: Some(Kind::Init(init)), ..Command::default() };

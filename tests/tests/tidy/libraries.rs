@@ -23,6 +23,7 @@ const OUTSIDE: &[&str] = &["tests", "benches"];
 
 const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
     ("bytes", Every, "payloads are shared, not copied"),
+    ("smallvec", Only(&["keyring", "statemachine", "delivery"]), "short lists that exist once for each event"),
     ("serde", Every, "edges read and write documents"),
     ("thiserror", Every, "each crate has one error enum"),
     ("tracing", Every, "what happened, for operators"),

@@ -23,6 +23,8 @@ mod unconfirmed;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use smallvec::SmallVec;
+
 use bascule_model::time::Millis;
 use bascule_model::uid::{Sequence, Uid};
 use bascule_statemachine::codec::shard::{DeadLetter, DetachReason, FinalStatus, Outcome, ParkedDelivery as OwedRow};
@@ -49,7 +51,8 @@ pub use scan::ScanKind;
 struct WindowEvent {
     /// Since when it does. The time that it waited to be loaded is not the fault of its lanes.
     since: Millis,
-    outstanding: BTreeSet<Uid>,
+    /// The targets of those deliveries, sorted.
+    outstanding: SmallVec<[Uid; 2]>,
 }
 
 /// The delivery state of one group for one term.
@@ -152,7 +155,7 @@ impl GroupDeliveryState {
     /// Fails with [`LaneFull`] if a lane is full, which would violate invariant DL-1. The caller must then stop
     /// committing, or the delivery would be skipped.
     pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[LaneTarget]) -> Result<(), LaneFull> {
-        let mut outstanding = BTreeSet::new();
+        let mut outstanding = SmallVec::<[Uid; 2]>::with_capacity(targets.len());
         for target in targets {
             let lane_state = self.lane_states.get_or_create(*target);
             lane_state.retarget(*target);
@@ -165,8 +168,10 @@ impl GroupDeliveryState {
                 refused: false,
             })?;
             lane_state.held.insert(sequence, DeliverySource::Window);
-            outstanding.insert(target.uid);
+            outstanding.push(target.uid);
         }
+        outstanding.sort_unstable();
+        outstanding.dedup();
         self.outstanding += outstanding.len();
         if !outstanding.is_empty() {
             self.window.insert(sequence, WindowEvent { since: accepted.max(self.checked), outstanding });
@@ -540,7 +545,10 @@ impl GroupDeliveryState {
     /// Removes a delivery from the window, so that it no longer holds back the watermark.
     fn remove_from_window(&mut self, target: Uid, sequence: Sequence) {
         if let Some(above) = self.window.get_mut(&sequence) {
-            self.outstanding -= usize::from(above.outstanding.remove(&target));
+            if let Ok(position) = above.outstanding.binary_search(&target) {
+                above.outstanding.remove(position);
+                self.outstanding -= 1;
+            }
             if above.outstanding.is_empty() {
                 self.window.remove(&sequence);
             }

@@ -13,20 +13,25 @@ use bascule_view::View;
 use crate::leader_queries::{LocalQueries, corrupt_row};
 use crate::limits::ARRIVALS_LIMIT_ROWS;
 
+type Search = fn(&dyn Read, Uid, EventId, usize) -> Result<Vec<Sequence>, shard::Error>;
+
 impl LocalQueries {
-    /// Returns the first event with this id that still has pending deliveries.
+    /// Returns an event with this id that still has pending deliveries.
     pub(super) async fn tracked(
         &self,
         group: GroupId,
         bus: Uid,
         id: EventId,
     ) -> Result<Option<TrackedEvent>, LeaderQueryError> {
-        for (sequence, index) in self.arrivals(group, bus, id)? {
-            // An older view could miss some of the event's targets.
-            let view = self.0.view_store.reached(index).await.ok_or(LeaderQueryError::Behind { group, index })?;
-            let rows = self.rows(group)?;
-            if let Some(tracked) = tracked(&*rows, &view, sequence).map_err(corrupt_row(group))? {
-                return Ok(Some(tracked));
+        // A list of blocked keys looks up many events, and the index has them all.
+        for search in [read::indexed_sequences_of as Search, read::sequences_of] {
+            for (sequence, index) in self.arrivals(group, bus, id, search)? {
+                // An older view could miss some of the event's targets.
+                let view = self.0.view_store.reached(index).await.ok_or(LeaderQueryError::Behind { group, index })?;
+                let rows = self.rows(group)?;
+                if let Some(tracked) = tracked(&*rows, &view, sequence).map_err(corrupt_row(group))? {
+                    return Ok(Some(tracked));
+                }
             }
         }
         Ok(None)
@@ -38,10 +43,11 @@ impl LocalQueries {
         group: GroupId,
         bus: Uid,
         id: EventId,
+        search: Search,
     ) -> Result<Vec<(Sequence, ControlIndex)>, LeaderQueryError> {
         let rows = self.rows(group)?;
         let mut arrivals = Vec::new();
-        for sequence in read::sequences_of(&*rows, bus, id, ARRIVALS_LIMIT_ROWS).map_err(corrupt_row(group))? {
+        for sequence in search(&*rows, bus, id, ARRIVALS_LIMIT_ROWS).map_err(corrupt_row(group))? {
             let event = read::event(&*rows, sequence).map_err(corrupt_row(group))?;
             arrivals.extend(event.map(|event| (sequence, event.stamped_at())));
         }
@@ -150,7 +156,16 @@ mod tests {
     #[test]
     fn backlog_of_a_rule_counts_each_pending_delivery_once() {
         let mut rows = InMemory::default();
-        run(&mut rows, Kind::Append(Append { events: vec![put(); 40], token: None, origin: None, guards: None }));
+        run(
+            &mut rows,
+            Kind::Append(Append {
+                events: vec![put(); 40],
+                token: None,
+                origin: None,
+                guards: None,
+                defers_index: false,
+            }),
+        );
         run(&mut rows, ends(1, 1));
         let pending = vec![ParkedDelivery { sequence: 2, attempts: 3, due_ms: 9, fault: "f".to_owned() }];
         let why = DetachReason::Failing as i32;
@@ -166,7 +181,16 @@ mod tests {
     #[test]
     fn each_arrival_is_shown_while_pending() {
         let mut rows = InMemory::default();
-        run(&mut rows, Kind::Append(Append { events: vec![put(), put()], token: None, origin: None, guards: None }));
+        run(
+            &mut rows,
+            Kind::Append(Append {
+                events: vec![put(), put()],
+                token: None,
+                origin: None,
+                guards: None,
+                defers_index: false,
+            }),
+        );
         assert_eq!(found(&rows, 1), Some(vec![(Uid(11), DeliveryProgress::Pending)]));
         // A finished event keeps its row until the watermark moves.
         run(&mut rows, ends(1, 1));

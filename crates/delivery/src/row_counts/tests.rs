@@ -84,7 +84,16 @@ impl Leader {
         let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: frame.clone() };
         self.run(
             9,
-            vec![Kind::Append(Append { events: vec![event; 10], token: None, origin: None, guards: None }); count / 10],
+            vec![
+                Kind::Append(Append {
+                    events: vec![event; 10],
+                    token: None,
+                    origin: None,
+                    guards: None,
+                    defers_index: false
+                });
+                count / 10
+            ],
         );
     }
 

@@ -31,6 +31,23 @@ impl Outlines<'_> {
     pub fn outline(&self, number: usize) -> Result<&Outline, MalformedJson> {
         self.blocks.get(number).ok_or(MalformedJson)
     }
+
+    /// Returns the position of the brace that closes the object.
+    pub fn end(&self) -> Option<usize> {
+        let mut depth = 0_u32;
+        for (number, Outline { open, close, .. }) in self.blocks.iter().enumerate() {
+            let mut brackets = open | close;
+            while brackets != 0 {
+                let bit = brackets.trailing_zeros();
+                depth = if open >> bit & 1 == 1 { depth + 1 } else { depth.checked_sub(1)? };
+                if depth == 0 {
+                    return Some(number * BLOCK_BYTES + bit as usize);
+                }
+                brackets &= brackets - 1;
+            }
+        }
+        None
+    }
 }
 
 /// The buffers for reading a text, reused between events.

@@ -1,6 +1,7 @@
 //! Compares the matcher with the reference evaluator on random rules and events, fixed cases and corrupted JSON.
 
 mod generate;
+mod objects;
 mod offsets;
 mod related;
 #[cfg(target_arch = "x86_64")]

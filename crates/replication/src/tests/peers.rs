@@ -237,6 +237,30 @@ async fn three_node_group_survives_leader_failure() {
 }
 
 #[tokio::test]
+async fn heartbeats_follow_the_shared_timer_and_go_on_without_it() {
+    let nodes = three(&Arc::default()).await;
+    let (leader, ms) = (&nodes[0].group, Duration::from_millis);
+    tokio::time::pause();
+    for _ in 0..3 {
+        tokio::time::sleep(ms(TIMING.election_max_ms * 2 + 17)).await;
+        assert!(leader.lease_term().is_some(), "the group's own timer is off");
+        let start = crate::runtime::now();
+        let checks = async {
+            for due in (1..5).map(|round| start + ms(round * TIMING.heartbeat_ms)) {
+                tokio::time::sleep_until(due - ms(5)).await;
+                assert_eq!(leader.lease_term_within(ms(TIMING.heartbeat_ms - 10)), None, "a heartbeat in between");
+                tokio::time::sleep_until(due + ms(5)).await;
+                assert!(leader.lease_term_within(ms(10)).is_some(), "no heartbeat when it was due");
+            }
+        };
+        tokio::select! {
+            () = leader.send_heartbeats_from(start) => panic!("the timer ended"),
+            () = checks => {}
+        }
+    }
+}
+
+#[tokio::test]
 async fn only_a_majority_that_lost_the_leader_elects_early_and_the_two_leases_do_not_overlap() {
     let wire = Arc::new(MemoryNetwork::default());
     let nodes = three(&wire).await;

@@ -79,7 +79,7 @@ async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
 fn put() -> Kind {
     let (id, stamp) = (Bytes::from_static(&[1; 16]), Some(Stamp { rules: vec![1], ..Stamp::default() }));
     let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"frame") };
-    Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None })
+    Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None, defers_index: false })
 }
 
 /// Proposes after `delay_ms`. Returns the outcome, and the milliseconds that it took.

@@ -339,8 +339,9 @@ impl EventPublisher {
         let place = FrameBinding::of_stamp(uid, id, &stamp);
         let archive_keys = archiving::own_keys(view, &stamp);
         let frame = self.crypto.encrypt_for(view, (bus.key, &archive_keys), place, payload).await?;
-        let event_id = Bytes::copy_from_slice(&id.0);
-        let arrival_id = Bytes::copy_from_slice(&arrival.0);
+        // Copies of the command share this allocation.
+        let event_id = Bytes::from_owner(id.0);
+        let arrival_id = if arrival.0 == id.0 { event_id.clone() } else { Bytes::from_owner(arrival.0) };
         Ok(Event { event_id, arrival_id, bus: uid.0, stamp: Some(stamp), frame })
     }
 

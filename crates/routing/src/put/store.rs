@@ -76,7 +76,8 @@ fn withhold_excess(batch: &mut [Admitted]) {
     }
 }
 
-fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<Origin>) -> Kind {
+fn command((group, part): &mut Part<'_>, placement: &Placement, origin: &Origin, view: &View) -> Kind {
+    let (origin, defers_index) = (view.has(Feature::History).then(|| origin.clone()), view.has(Feature::DeferredIndex));
     let events: Vec<Event> = part.iter_mut().map(|admitted| admitted.take_event()).collect();
     let attempt = match placement {
         Placement::Lane(_, command) => {
@@ -88,7 +89,7 @@ fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<O
             return Kind::AppendTransfer(AppendTransfer { events, sequences, origin, guards, ..command.clone() });
         }
         Placement::Once(_, token) | Placement::OnceFromOutside(_, token) => {
-            return Kind::Append(Append { events, token: Some(token.clone()), origin, guards: None });
+            return Kind::Append(Append { events, token: Some(token.clone()), origin, guards: None, defers_index });
         }
         Placement::Call(attempt, _) => attempt.clone(),
         Placement::AnyGroup(_) => Bytes::new(),
@@ -97,7 +98,7 @@ fn command((group, part): &mut Part<'_>, placement: &Placement, origin: Option<O
         |admitted: &&mut Admitted| EventGuard { position: admitted.number as u32, token: admitted.token.clone() };
     let guards =
         (group.is_some() || !attempt.is_empty()).then(|| Guards { events: part.iter().map(guard).collect(), attempt });
-    Kind::Append(Append { events, token: None, origin, guards })
+    Kind::Append(Append { events, token: None, origin, guards, defers_index })
 }
 
 fn token_reused(admitted: &Admitted) -> EntryError {
@@ -125,10 +126,9 @@ impl EventPublisher {
             if batch.iter().any(|it| it.event.is_some()) {
                 self.propose.note_events(&mut batch.iter().filter(|it| it.event.is_some()).map(|it| it.key.id));
             }
-            let stored_origin = view.has(Feature::History).then_some(origin);
             let appends: Vec<_> = split(view, batch, &placement)?
                 .into_iter()
-                .map(|part| self.append(part, &placement, stored_origin))
+                .map(|part| self.append(view, part, &placement, origin))
                 .collect();
             let written: Result<(), EntryError> = join_all(appends).await.into_iter().collect();
             // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
@@ -145,13 +145,14 @@ impl EventPublisher {
 
     async fn append(
         &self,
+        view: &View,
         mut part: Part<'_>,
         placement: &Placement,
-        origin: Option<&Origin>,
+        origin: &Origin,
     ) -> Result<(), EntryError> {
         let bytes: usize = part.1.iter().filter_map(|it| it.event.as_ref()).map(|event| event.frame.len() + 256).sum();
         debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
-        let kind = command(&mut part, placement, origin.cloned());
+        let kind = command(&mut part, placement, origin, view);
         let reply = match (part.0, placement) {
             (Some(group), Placement::Once(..)) => self.propose(group, kind).await,
             (group, Placement::AnyGroup(origin)) => self.propose_to(group, &kind, bytes, *origin).await,

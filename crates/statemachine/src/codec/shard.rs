@@ -175,6 +175,9 @@ pub struct Append {
     /// If set, each event gets its own result, and `token` is not allowed. Since feature level 3.
     #[prost(message, optional, tag = "51")]
     pub guards: Option<Guards>,
+    /// Whether an event may get its entry in the index by id only once it gets a reference. Since feature level 4.
+    #[prost(bool, tag = "52")]
+    pub defers_index: bool,
 }
 
 /// A matched, encrypted event.
@@ -220,6 +223,9 @@ pub struct EventRow {
     /// If set, it holds the event's frame. Since feature level 3.
     #[prost(message, optional, tag = "4")]
     pub body: Option<BodyRef>,
+    /// Whether it has no entry in the index by id yet. Since feature level 4.
+    #[prost(bool, tag = "5")]
+    pub is_index_deferred: bool,
 }
 
 /// The final status of a delivery.

@@ -24,9 +24,9 @@ levels! {
     };
     struct ViolationStamp: EventValidation { message, is_quarantined, is_unlimited: DeadLettersUnlimited };
     struct DirectTarget: Base { target, queue, rule };
-    struct Append: Base { events, token, origin: History, guards: Ordering };
+    struct Append: Base { events, token, origin: History, guards: Ordering, defers_index: DeferredIndex };
     struct Event: Base { event_id, arrival_id, bus, stamp, frame } and event_level;
-    struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies };
+    struct EventRow: Base { event, accepted_ms, owners, body: SharedBodies, is_index_deferred: DeferredIndex };
     struct BodyRef: SharedBodies { number, bytes, archive, minute };
     struct BodyRow: SharedBodies { event_id, stamp_hash, frame };
     struct PageRow: SharedBodies { used_slots, values, rows };

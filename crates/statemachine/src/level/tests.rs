@@ -96,8 +96,15 @@ fn control_commands_need_the_level_of_their_newest_part() {
 fn shard_commands_need_the_level_of_their_newest_part() {
     use shard_wire::{Append, ArchiveStamp, Command, Enqueue, Event, Kind, Measure, Stamp};
     let event = |archives| Event { stamp: Some(Stamp { archives, ..Stamp::default() }), ..Event::default() };
-    let append =
-        |last| Kind::Append(Append { events: vec![event(None), event(last)], token: None, origin: None, guards: None });
+    let append = |last| {
+        Kind::Append(Append {
+            events: vec![event(None), event(last)],
+            token: None,
+            origin: None,
+            guards: None,
+            defers_index: false,
+        })
+    };
     for (kind, expected) in [
         (append(None), 0),
         (append(Some(ArchiveStamp::default())), 1),

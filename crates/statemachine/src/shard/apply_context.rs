@@ -6,6 +6,7 @@ use std::ops;
 
 use bytes::Bytes;
 use prost::Message;
+use smallvec::SmallVec;
 
 use bascule_model::id::{ArrivalId, DeliveryId};
 use bascule_model::uid::Uid;
@@ -49,7 +50,7 @@ pub(super) struct DetachedTarget {
 }
 
 struct FinishedTargets {
-    targets: Vec<u64>,
+    targets: SmallVec<[u64; 2]>,
     changed: bool,
 }
 
@@ -74,6 +75,8 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
     pub(super) owner_pages: OwnerPages,
     /// Whether a caller waits for this replica's replies.
     pub(super) is_awaited: bool,
+    /// Whether the current command allows events without an entry in the index by id.
+    pub(super) defers_index: bool,
     counts: BTreeMap<u64, CountRow>,
     done: BTreeMap<u64, FinishedTargets>,
     /// The range of sequence numbers whose finished targets are all loaded into `done`.
@@ -105,6 +108,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             visible_pages: VisiblePages::new(Table::VisiblePages),
             owner_pages: OwnerPages::new(Table::BodyOwners),
             is_awaited,
+            defers_index: false,
             counts: BTreeMap::new(),
             done: BTreeMap::new(),
             done_read: 0..0,
@@ -118,10 +122,11 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         })
     }
 
-    /// Returns the events stored so far, or none if any of them already has finished targets.
+    /// Returns the events stored so far. Returns none if any of them already has finished targets, or if no
+    /// caller awaits the entry.
     pub(super) fn take_new_events(&mut self) -> NewEvents {
         let first = self.new_events.sequences.start;
-        if self.meta.watermark > first || self.done.range(first..).any(|(_, done)| done.changed) {
+        if !self.is_awaited || self.meta.watermark > first || self.done.range(first..).any(|(_, done)| done.changed) {
             return NewEvents::default();
         }
         NewEvents { sequences: first..self.meta.next_sequence, events: std::mem::take(&mut self.new_events.events) }
@@ -143,7 +148,8 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         }
         for (sequence, done) in self.done {
             if done.changed {
-                self.overlay.put(rows::exception(sequence), codec::encode(&ExceptionRow { done: done.targets }));
+                self.overlay
+                    .put(rows::exception(sequence), codec::encode(&ExceptionRow { done: done.targets.into_vec() }));
             }
         }
         self.overlay.put(rows::meta(), codec::encode(&self.meta));
@@ -306,7 +312,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
                 if event.owners == 0 && sequence < self.meta.watermark {
                     event_rows::delete(self, sequence, event_rows::footprint(sequence, &event))?;
                 } else {
-                    event_rows::update(self, sequence, &event)?;
+                    event_rows::update(self, sequence, &mut event)?;
                 }
                 event
             }
@@ -399,7 +405,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
         for (key, bytes) in found {
             let sequence = rows::number(&key, 0)?;
             let row: ExceptionRow = codec::decode(&bytes)?;
-            self.done.entry(sequence).or_insert(FinishedTargets { targets: row.done, changed: false });
+            self.done.entry(sequence).or_insert(FinishedTargets { targets: row.done.into(), changed: false });
             end = sequence + 1;
         }
         self.done_read = sequences.start..if whole { sequences.end } else { end };
@@ -418,15 +424,15 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
 
     /// Marks targets of a new event as finished, without counting an outcome.
     pub(super) fn skip_targets(&mut self, sequence: u64, targets: &[u64]) {
-        self.done.insert(sequence, FinishedTargets { targets: targets.to_vec(), changed: !targets.is_empty() });
+        self.done.insert(sequence, FinishedTargets { targets: targets.into(), changed: !targets.is_empty() });
     }
 
     fn done(&mut self, sequence: u64) -> Result<&mut FinishedTargets, Error> {
         if !self.done_read.contains(&sequence) && !self.done.contains_key(&sequence) {
             let row: ExceptionRow = self.fetch(&rows::exception(sequence))?.unwrap_or_default();
-            self.done.insert(sequence, FinishedTargets { targets: row.done, changed: false });
+            self.done.insert(sequence, FinishedTargets { targets: row.done.into(), changed: false });
         }
-        Ok(self.done.entry(sequence).or_insert(FinishedTargets { targets: Vec::new(), changed: false }))
+        Ok(self.done.entry(sequence).or_insert(FinishedTargets { targets: SmallVec::new(), changed: false }))
     }
 
     /// Deletes outcome rows over the limit, and some expired ones. Rows are ordered by event, so an expired row can

@@ -117,10 +117,9 @@ fn read_passed(ctx: &mut ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> R
             return Ok((passed, from));
         }
         let chunk = Range { from: Some(from), to: Some(to), ..Range::all(Table::Events, []) };
-        let events = ctx.scan_with_pages(&chunk, SCAN_CHUNK_ROWS)?;
+        let events = event_rows::scan_shared(ctx.rows_with_pages_of(Table::Events), &chunk, SCAN_CHUNK_ROWS)?;
         let full = events.len() == SCAN_CHUNK_ROWS;
-        for (key, bytes) in events {
-            let sequence = rows::number(&key, 0)?;
+        for ([sequence], bytes) in events {
             let row: EventRow = codec::decode(&bytes)?;
             let has_only_rules = stamp(&row).is_ok_and(|stamp| stamp.direct.is_empty());
             let footprint = event_rows::footprint(sequence, &row);

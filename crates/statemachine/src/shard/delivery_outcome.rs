@@ -102,7 +102,7 @@ fn letter_message(
         return Ok(message);
     }
     if bodies::move_from_event(ctx, &mut row)? {
-        event_rows::update(ctx, letter.sequence, &row)?;
+        event_rows::update(ctx, letter.sequence, &mut row)?;
     }
     if let Some(body) = row.body {
         bodies::share(ctx, body)?;

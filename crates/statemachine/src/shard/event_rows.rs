@@ -3,19 +3,21 @@
 //! The small rows of feature level 3 are records in `EventPages`, so an append usually writes one page for all its
 //! events. Any other is a row in `Events`. A row never moves between the two. Only this module knows the difference.
 
-use bytes::Bytes;
+use std::borrow::Cow;
 
-use bascule_model::id::EventId;
+use bytes::Bytes;
+use prost::Message as _;
+use prost::encoding::message;
 
 use crate::codec;
-use crate::codec::frame::is_sized;
+use crate::codec::frame::{counted_bytes, is_sized};
 use crate::codec::shard::{BodyRef, Event, EventRow};
 use crate::key::{Key, Range};
 use crate::ports::tables::Read;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::pages::{self, OpenPages, Record};
 use crate::shard::usage::{self, Stored};
-use crate::shard::{Error, bodies, rows};
+use crate::shard::{Error, bodies, event_index, rows};
 use crate::table_ids::Table;
 
 /// The largest new row that goes into a page. Each change writes the whole page again. All replicas must agree on it.
@@ -23,11 +25,7 @@ const PAGED_ROW_BYTES: usize = 1_024;
 
 pub(super) type EventPages = OpenPages<1, Bytes>;
 
-// INVARIANT SH-11: the index has exactly one row per event row, keyed by bus, id and sequence number. The sequence
-// number is needed because a retried bus-to-bus delivery can store the same id twice, and each copy is deleted
-// independently.
-
-/// Writes a new event's row and index entry. Later updates keep the bus and id, so they need no index change.
+/// Writes a new event's row, and its index entry unless that is deferred.
 pub(super) fn insert(
     ctx: &mut ShardApplyContext<'_, '_>,
     sequence: u64,
@@ -35,25 +33,49 @@ pub(super) fn insert(
     owners: u32,
     body: Option<BodyRef>,
 ) -> Result<(), Error> {
-    let frame = if body.is_some() { Bytes::new() } else { event.frame.clone() };
-    let mut row =
-        EventRow { event: Some(Event { frame, ..event.clone() }), accepted_ms: ctx.meta.time_ms, owners, body };
-    let encoded = codec::encode(&row);
-    if is_sized(&event.frame) && encoded.len() <= PAGED_ROW_BYTES {
-        ctx.event_pages.set(ctx.overlay, [sequence], Some(encoded))?;
+    let stored = match body {
+        Some(_) => Cow::Owned(Event { frame: Bytes::new(), ..event.clone() }),
+        None => Cow::Borrowed(event),
+    };
+    let mut rest = EventRow { accepted_ms: ctx.meta.time_ms, owners, body, ..EventRow::default() };
+    let is_paged = is_sized(&event.frame) && encoded_len(&stored, &rest) <= PAGED_ROW_BYTES;
+    rest.is_index_deferred = is_paged && event_index::may_defer(ctx, sequence, owners);
+    if is_paged {
+        ctx.event_pages.set(ctx.overlay, [sequence], Some(encode(&stored, &rest)))?;
     } else {
-        ctx.overlay.put(rows::event(sequence), encoded);
+        ctx.overlay.put(rows::event(sequence), encode(&stored, &rest));
     }
-    let Footprint { index, bus, bytes, .. } = footprint(sequence, &row);
-    usage::added(ctx, (Stored::Event, bus, sequence), bytes);
-    if let Some(key) = index {
+    let bytes = body.map_or_else(|| counted_bytes(&event.frame), |body| body.bytes as usize);
+    usage::added(ctx, (Stored::Event, event.bus, sequence), bytes);
+    if !rest.is_index_deferred {
+        add_to_index(ctx, sequence, event);
+    }
+    if ctx.is_awaited {
+        ctx.new_events.events.push((sequence, EventRow { event: Some(event.clone()), body: None, ..rest }));
+    }
+    Ok(())
+}
+
+/// The field of [`EventRow::event`], which comes first.
+const EVENT_TAG: u32 = 1;
+
+fn encoded_len(event: &Event, rest: &EventRow) -> usize {
+    1 + message::encoded_len(EVENT_TAG, event) + rest.encoded_len()
+}
+
+/// Encodes `rest` with `event` as its first field, without cloning the event.
+fn encode(event: &Event, rest: &EventRow) -> Bytes {
+    let mut bytes = Vec::with_capacity(encoded_len(event, rest));
+    bytes.push(codec::VERSION);
+    message::encode(EVENT_TAG, event, &mut bytes);
+    rest.encode_raw(&mut bytes);
+    bytes.into()
+}
+
+fn add_to_index(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, event: &Event) {
+    if let Some(key) = event_index::key(sequence, event) {
         ctx.mark(key);
     }
-    if let Some((_, stored)) = row.body.take().zip(row.event.as_mut()) {
-        stored.frame = event.frame.clone();
-    }
-    ctx.new_events.events.push((sequence, row));
-    Ok(())
 }
 
 pub(super) fn get(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64) -> Result<Option<EventRow>, Error> {
@@ -77,8 +99,14 @@ fn copied(record: &Bytes) -> Bytes {
     Bytes::copy_from_slice(record)
 }
 
-/// Changes the owners or the body of an existing row.
-pub(super) fn update(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: &EventRow) -> Result<(), Error> {
+/// Changes the owners or the body of an existing row. The event may now outlast the watermark, so it gets an index entry.
+pub(super) fn update(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, row: &mut EventRow) -> Result<(), Error> {
+    if std::mem::take(&mut row.is_index_deferred)
+        && let Some(event) = &row.event
+    {
+        add_to_index(ctx, sequence, event);
+    }
+    let row = &*row;
     if ctx.event_pages.get(ctx.overlay, [sequence])?.is_some() {
         return ctx.event_pages.set(ctx.overlay, [sequence], Some(codec::encode(row)));
     }
@@ -103,8 +131,26 @@ pub(super) fn delete(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, footpri
 
 /// Returns the rows that the events in pages would have in a range of `Events`.
 pub(super) fn scan_pages(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
-    let records = pages::scan(read, &Range { table: Table::EventPages, ..range.clone() }, limit_rows)?.into_iter();
-    Ok(records.map(|([sequence], row): Record<1, Bytes>| (rows::event(sequence), copied(&row))).collect())
+    let records = records(read, range, limit_rows)?.into_iter();
+    Ok(records.map(|([sequence], row)| (rows::event(sequence), copied(&row))).collect())
+}
+
+/// Returns the events in pages that lie in a range. Each keeps its whole page in memory.
+pub(super) fn records(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<Record<1, Bytes>>, Error> {
+    pages::scan(read, &Range { table: Table::EventPages, ..range.clone() }, limit_rows)
+}
+
+/// Returns the first events in a range of `Events`, whatever their table. Each keeps its whole page in memory.
+pub(super) fn scan_shared(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<Record<1, Bytes>>, Error> {
+    let mut found = records(read, range, limit_rows)?;
+    // Without this bound, the scan could step over many deleted keys for nothing.
+    let end = found.last().filter(|_| found.len() == limit_rows).map(|([last], _)| last + 1);
+    for (key, row) in read.scan(&Range { to: end.or(range.to), ..range.clone() }, limit_rows)? {
+        found.push(([rows::number(&key, 0)?], row));
+    }
+    found.sort_by_key(|(sequence, _)| *sequence);
+    found.truncate(limit_rows);
+    Ok(found)
 }
 
 /// Returns the encoded event rows that a stored row holds, whatever its table.
@@ -125,7 +171,7 @@ pub fn count_in_row(key: &Key, row: &Bytes) -> usize {
 /// What deleting an event must know about it, without its payload.
 #[derive(Default)]
 pub(super) struct Footprint {
-    /// Its key in the index, or `None` for a malformed id, which no put produces.
+    /// Its key in the index, if it has an entry.
     index: Option<Key>,
     bus: u64,
     bytes: usize,
@@ -134,6 +180,6 @@ pub(super) struct Footprint {
 
 pub(super) fn footprint(sequence: u64, row: &EventRow) -> Footprint {
     let Some(event) = &row.event else { return Footprint::default() };
-    let index = EventId::from_slice(&event.event_id).map(|id| rows::event_id(event.bus, id, sequence));
+    let index = if row.is_index_deferred { None } else { event_index::key(sequence, event) };
     Footprint { index, bus: event.bus, bytes: row.counted_bytes(), body: row.body }
 }

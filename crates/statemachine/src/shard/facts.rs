@@ -72,12 +72,15 @@ pub(super) struct Facts {
     origin: Option<Origin>,
     /// The position of the fact that holds the current command's events.
     stored_at: Option<usize>,
+    /// How many events the current command is expected to store.
+    expected_events: usize,
 }
 
 impl Facts {
     /// Starts a command.
     pub(super) fn begin(&mut self, kind: &Kind) {
         self.stored_at = None;
+        self.expected_events = if let Kind::Append(append) = kind { append.events.len() } else { 1 };
         self.origin = match kind {
             Kind::Append(append) => append.origin.clone(),
             Kind::AppendTransfer(transfer) => transfer.origin.clone(),
@@ -94,7 +97,9 @@ impl Facts {
             return events.push(event);
         }
         self.stored_at = Some(self.list.len());
-        self.list.push(Fact::Stored { at_ms, origin: self.origin.take().unwrap_or_default(), events: vec![event] });
+        let mut events = Vec::with_capacity(self.expected_events);
+        events.push(event);
+        self.list.push(Fact::Stored { at_ms, origin: self.origin.take().unwrap_or_default(), events });
     }
 
     pub(super) fn ended(&mut self, sequence: u64, target: u64, end: &OutcomeRow) {
@@ -151,7 +156,7 @@ mod tests {
             Outcome { sequence: 1, target: 12, terminal: FinalStatus::Delivered.into(), ..Outcome::default() };
         let letter = DeadLetter { sequence: 2, target: 12, queue: 6, ..DeadLetter::default() };
         let kinds = [
-            Kind::Append(Append { events: vec![event; 2], token: None, origin, guards: None }),
+            Kind::Append(Append { events: vec![event; 2], token: None, origin, guards: None, defers_index: false }),
             Kind::Attempts(Attempts { attempts: vec![Attempt::default()] }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes: vec![delivered; 2] }),
             Kind::DeadLetter(letter.clone()),

@@ -76,7 +76,7 @@ pub(crate) mod tests {
         let settlements = vec![Settlement { receipt, visible_in_ms: Some(0), unseen: true, accepts_older: false }];
         let redrive = Some(Redrive { queue: 6, after: 3, source: "arn".to_owned(), keeps_count: true });
         let kinds = [
-            Kind::Append(Append { events: vec![event], token, origin: None, guards: None }),
+            Kind::Append(Append { events: vec![event], token, origin: None, guards: None, defers_index: false }),
             Kind::Checkpoint(Checkpoint { watermark: 1, outcomes }),
             Kind::Detach(Detach { target: 12, rule: 4, pending: owed, followed: 1, lane: true, why, created_at: 5 }),
             Kind::Attach(Attach { target: 12 }),

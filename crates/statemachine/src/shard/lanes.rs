@@ -163,6 +163,6 @@ fn add(
     budget.refs += 1;
     // The event may now wait for a long time, and its row changes with each reference.
     bodies::move_from_event(ctx, &mut event)?;
-    event_rows::update(ctx, sequence, &event)?;
+    event_rows::update(ctx, sequence, &mut event)?;
     references::add(ctx, [target, sequence], row, event.body.is_some())
 }

@@ -16,6 +16,7 @@ pub mod body_check;
 mod chain;
 mod checkpoint;
 mod delivery_outcome;
+mod event_index;
 pub mod event_rows;
 mod event_scan;
 mod expire;
@@ -105,7 +106,8 @@ pub fn apply(overlay: &mut Overlay<'_>, term: u64, entry: &Entry) -> Result<Appl
     apply_on_replica(overlay, term, entry, true)
 }
 
-/// Like [`apply`], with the same rows and effects. Unless a caller awaits the replies, they hold no messages.
+/// Like [`apply`], with the same rows and effects. Unless a caller awaits the replies, they hold no messages, and
+/// the output has no events.
 ///
 /// # Errors
 /// Fails like [`apply`].
@@ -133,6 +135,7 @@ pub fn apply_on_replica(
 
 fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Error> {
     ctx.facts.begin(kind);
+    ctx.defers_index = matches!(kind, Kind::Append(append) if append.defers_index);
     match kind {
         Kind::Attempts(_) => Ok(Reply::Noted),
         Kind::Append(append) => match (&append.guards, &append.token) {

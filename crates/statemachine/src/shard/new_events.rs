@@ -17,6 +17,12 @@ pub struct NewEvents {
 }
 
 impl NewEvents {
+    /// Returns the number of events.
+    #[must_use]
+    pub const fn count(&self) -> usize {
+        self.events.len()
+    }
+
     /// Returns the events as a read right after their entry would, with `None` for a malformed one.
     pub fn into_pending(self) -> impl Iterator<Item = Option<PendingEvent>> {
         self.events.into_iter().map(|(sequence, row)| {

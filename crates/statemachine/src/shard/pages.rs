@@ -7,6 +7,8 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use prost::Message as _;
+use prost::encoding::{self, WireType};
 
 use crate::codec;
 use crate::codec::shard::PageRow;
@@ -18,6 +20,8 @@ use crate::table_ids::Table;
 
 /// It must never change.
 const SLOTS: u64 = u32::BITS as u64;
+/// The field of [`PageRow::rows`], which comes last.
+const ROWS_TAG: u32 = 3;
 
 pub(super) type Record<const K: usize, V> = ([u64; K], V);
 
@@ -29,7 +33,7 @@ pub(super) trait Value: Clone {
     /// Returns `None` unless the page has exactly `count` values of this kind.
     fn decode(row: PageRow, count: usize) -> Option<VecDeque<Self>>;
 
-    fn encode(values: VecDeque<Self>) -> PageRow;
+    fn encode(used_slots: u32, values: VecDeque<Self>) -> Bytes;
 }
 
 impl<const N: usize> Value for [u64; N] {
@@ -41,9 +45,10 @@ impl<const N: usize> Value for [u64; N] {
         (row.values.len() == count * N * 8 && row.rows.is_empty()).then(|| (0..count).map(value).collect())
     }
 
-    fn encode(values: VecDeque<Self>) -> PageRow {
+    fn encode(used_slots: u32, values: VecDeque<Self>) -> Bytes {
         let values: Vec<_> = values.iter().map(|value| value.map(u64::to_le_bytes)).collect();
-        PageRow { values: values.into_flattened().into_flattened().into(), ..PageRow::default() }
+        let values = values.into_flattened().into_flattened().into();
+        codec::encode(&PageRow { used_slots, values, ..PageRow::default() })
     }
 }
 
@@ -55,8 +60,19 @@ impl Value for Bytes {
         (row.rows.len() == count && row.values.is_empty()).then(|| row.rows.into())
     }
 
-    fn encode(values: VecDeque<Self>) -> PageRow {
-        PageRow { rows: values.into(), ..PageRow::default() }
+    /// `prost` would clone each row, which allocates a reference count for a new one.
+    fn encode(used_slots: u32, values: VecDeque<Self>) -> Bytes {
+        let head = PageRow { used_slots, ..PageRow::default() };
+        let rows_bytes: usize = values.iter().map(|row| encoding::bytes::encoded_len(ROWS_TAG, row)).sum();
+        let mut page = Vec::with_capacity(1 + head.encoded_len() + rows_bytes);
+        page.push(codec::VERSION);
+        head.encode_raw(&mut page);
+        for row in values {
+            encoding::encode_key(ROWS_TAG, WireType::LengthDelimited, &mut page);
+            encoding::encode_varint(row.len() as u64, &mut page);
+            page.extend_from_slice(&row);
+        }
+        page.into()
     }
 }
 
@@ -81,7 +97,7 @@ impl<V: Value> Page<V> {
     }
 
     fn encode(self) -> Bytes {
-        codec::encode(&PageRow { used_slots: self.used_slots, ..V::encode(self.values) })
+        V::encode(self.used_slots, self.values)
     }
 
     /// Returns where the slot's value is, or else where it belongs.

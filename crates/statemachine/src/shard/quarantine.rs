@@ -125,7 +125,13 @@ mod tests {
         let valid = event(Stamp { rules: vec![3], ..Stamp::default() });
         assert_eq!(run(&mut rows, append(vec![invalid(), valid])), appended(&[0, QUARANTINE_LIMIT_ROWS + 1]));
         let token = Token { bus: BUS, mac: ID, content: ID, event_id: ID, kept_ms: 9, ..Token::default() };
-        let once = Kind::Append(Append { events: vec![invalid()], token: Some(token), origin: None, guards: None });
+        let once = Kind::Append(Append {
+            events: vec![invalid()],
+            token: Some(token),
+            origin: None,
+            guards: None,
+            defers_index: false,
+        });
         let transfer = AppendTransfer { lane: ID, events: vec![invalid()], sequences: vec![5], ..Default::default() };
         let transfer = Kind::AppendTransfer(transfer);
         assert_eq!(run(&mut rows, once.clone()), appended(&[0]));

@@ -16,7 +16,7 @@ use crate::key::Range;
 use crate::limits::{EVENTS_SCAN_CHUNK_ROWS, EXPIRY_SCAN_CHUNK_ROWS};
 use crate::ports::tables::Read;
 use crate::shard::stored::{StoredEvent, StoredMessage};
-use crate::shard::{Error, bodies, event_rows, event_scan, messages, references, rows, with_pages};
+use crate::shard::{Error, bodies, event_index, event_rows, event_scan, messages, references, rows, with_pages};
 use crate::table_ids::Table;
 
 /// An event at or above the watermark.
@@ -84,8 +84,15 @@ fn done(read: &dyn Read, sequence: u64, event: &StoredEvent) -> Result<Vec<Uid>,
 /// # Errors
 /// Fails if a row is unreadable or corrupt.
 pub fn sequences_of(read: &dyn Read, bus: Uid, id: EventId, limit_rows: usize) -> Result<Vec<Sequence>, Error> {
-    let found = read.scan(&rows::event_ids(bus, id), limit_rows)?.into_iter();
-    found.map(|(key, _)| Ok(Sequence(rows::number(&key, 3)?))).collect()
+    event_index::find(read, bus, id, limit_rows)
+}
+
+/// Like [`sequences_of`], but much cheaper, because it may miss events near the watermark that have no owners.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+pub fn indexed_sequences_of(read: &dyn Read, bus: Uid, id: EventId, limit_rows: usize) -> Result<Vec<Sequence>, Error> {
+    event_index::find_indexed(read, bus, id, limit_rows)
 }
 
 /// Returns those of the event's `targets` that are still pending, each with its reference if it has one.

@@ -66,7 +66,7 @@ impl StoredEvent {
             stamp: Some(self.stamp.clone()),
             frame: self.frame.clone(),
         };
-        EventRow { event: Some(event), accepted_ms: self.accepted.0, owners: self.owners, body: None }
+        EventRow { event: Some(event), accepted_ms: self.accepted.0, owners: self.owners, ..EventRow::default() }
     }
 
     /// The index of the view that the event was matched against.

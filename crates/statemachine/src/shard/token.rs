@@ -211,12 +211,8 @@ mod tests {
             run_floor: None,
             share: None,
         };
-        let append = Append {
-            events: wanted.then_some(event).into_iter().collect(),
-            token: Some(token),
-            origin: None,
-            guards: None,
-        };
+        let append =
+            Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token), ..Append::default() };
         let entry = Entry { time_ms, only_in_term: 0, commands: vec![Command { kind: Some(Kind::Append(append)) }] };
         let mut overlay = Overlay::over(rows);
         let mut replies = apply(&mut overlay, 1, &entry).unwrap().replies;
@@ -271,8 +267,13 @@ mod tests {
             overlay.put(rows::meta(), crate::codec::encode(&meta));
             let id = || Bytes::from_static(&[1; 16]);
             let token = Some(Token { bus: 1, mac: id(), content: id(), event_id: id(), ..Token::default() });
-            let append =
-                Append { events: Vec::new(), token, origin: Some(Origin::of(kind, String::new())), guards: None };
+            let append = Append {
+                events: Vec::new(),
+                token,
+                origin: Some(Origin::of(kind, String::new())),
+                guards: None,
+                defers_index: false,
+            };
             let commands = vec![Command { kind: Some(Kind::Append(append)) }];
             let replies = apply(&mut overlay, 1, &Entry { time_ms: 1, only_in_term: 0, commands }).unwrap().replies;
             assert_eq!(replies == [Reply::TokensFull], is_full, "{replies:?}");

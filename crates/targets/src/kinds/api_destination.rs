@@ -7,6 +7,7 @@
 mod clients;
 mod cloud_event;
 mod evidence;
+mod prepared;
 mod request;
 mod token_request;
 pub(super) mod tokens;
@@ -32,6 +33,7 @@ use crate::code::DeadLetterCode;
 use crate::kind::{Invocation, Invoker, Rate, TargetKind, TargetObstacle, TargetPorts};
 use crate::kinds::api_destination::clients::Clients;
 use crate::kinds::api_destination::cloud_event::CloudEvent;
+use crate::kinds::api_destination::prepared::PreparedDestinations;
 use crate::kinds::api_destination::request::{InvalidHttpRequest, RequestParts};
 use crate::limits::HTTP_RESPONSE_LIMIT_BYTES;
 use crate::outcome::{AttemptOutcome, EventText, Quotation};
@@ -97,13 +99,15 @@ impl TargetKind for ApiDestination {
     }
 
     fn invoker(&self, ports: &Arc<TargetPorts>) -> Option<Box<dyn Invoker>> {
-        Some(Box::new(DestinationInvoker { ports: Arc::clone(ports), clients: Clients::default() }))
+        let (clients, prepared) = Default::default();
+        Some(Box::new(DestinationInvoker { ports: Arc::clone(ports), clients, prepared }))
     }
 }
 
 struct DestinationInvoker {
     ports: Arc<TargetPorts>,
     clients: Clients,
+    prepared: PreparedDestinations<Prepared>,
 }
 
 impl Invoker for DestinationInvoker {
@@ -113,18 +117,19 @@ impl Invoker for DestinationInvoker {
 
     fn forget_deleted(&self, view: &View) {
         self.clients.forget_changed(view);
+        self.prepared.clear();
     }
 
     fn check<'a>(&'a self, view: &'a View, lane: &'a Arc<Lane>) -> PortFuture<'a, Result<String, AttemptOutcome>> {
         Box::pin(async move {
-            let ResolvedDestination { destination, connection, tokens, http, .. } =
-                self.resolve(view, lane, &lane.target.arn).await?;
+            let (prepared, tokens, http) = self.resolve(view, lane, &lane.target.arn).await?;
+            let Prepared { destination, connection, .. } = &*prepared;
             let address = Address::of_url(&destination.endpoint);
             let address = address.ok_or_else(|| InvalidHttpRequest("the endpoint has no valid host".to_owned()))?;
             let (security, found) = match destination.endpoint.starts_with(PLAIN_HTTP) {
                 true => (Security::Plaintext, "accepts connections without TLS"),
                 false => (
-                    sinks::tls(&self.ports.outbound, &connection)?,
+                    sinks::tls(&self.ports.outbound, connection)?,
                     "accepts TLS connections and has a trusted certificate",
                 ),
             };
@@ -142,25 +147,43 @@ fn settings(row: &Resource) -> Option<CreateApiDestinationRequest> {
     fields::decode(&row.spec).ok()
 }
 
-/// An API destination with its connection.
-struct ResolvedDestination {
+/// An API destination with its connection, decoded and decrypted.
+struct Prepared {
     destination: Destination,
     cloud_events: CloudEventsMode,
     connection: Connection,
-    tokens: TargetTokens,
-    http: Http,
 }
 
 impl DestinationInvoker {
     /// Looks up the destination and its connection. The error is the outcome of the attempt.
-    async fn resolve(&self, view: &View, lane: &Arc<Lane>, arn: &Arn) -> Result<ResolvedDestination, AttemptOutcome> {
-        let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
-        let row = view
-            .destination_of(arn)
-            .ok_or_else(|| AttemptOutcome::missing_target(view, arn, &format!("API destination `{name}`")))?;
+    async fn resolve(
+        &self,
+        view: &View,
+        lane: &Arc<Lane>,
+        arn: &Arn,
+    ) -> Result<(Arc<Prepared>, TargetTokens, Http), AttemptOutcome> {
+        let row = view.destination_of(arn).ok_or_else(|| {
+            let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
+            AttemptOutcome::missing_target(view, arn, &format!("API destination `{name}`"))
+        })?;
         let stored = row.reference("connection").and_then(|uid| view.connection_by_uid(uid));
-        let stored =
-            stored.ok_or_else(|| AttemptOutcome::missing(&format!("the connection of API destination `{name}`")))?;
+        let stored = stored
+            .ok_or_else(|| AttemptOutcome::missing(&format!("the connection of API destination `{}`", row.name)))?;
+        let prepared = match self.prepared.get(view.index, row.uid) {
+            Some(prepared) => prepared,
+            None => Box::pin(self.prepare(view, row, stored)).await?,
+        };
+        let tokens = TargetTokens::new(&self.ports, lane, stored, prepared.connection.auth.clone());
+        let http = self.clients.get(&self.ports, stored, &prepared.connection, &prepared.destination.endpoint)?;
+        Ok((prepared, tokens, http))
+    }
+
+    async fn prepare(
+        &self,
+        view: &View,
+        row: &Resource,
+        stored: &bascule_view::Connection,
+    ) -> Result<Arc<Prepared>, AttemptOutcome> {
         let connection = sinks::secrets(&self.ports, view, stored).await?;
         let destination = settings(row).and_then(|settings| {
             let method = method::read(settings.http_method())?;
@@ -169,24 +192,27 @@ impl DestinationInvoker {
         let (cloud_events, destination) = destination.ok_or_else(|| {
             AttemptOutcome::failed(
                 DeadLetterCode::InternalError,
-                format!("API destination `{name}` was written by a newer version; upgrade this node"),
+                format!("API destination `{}` was written by a newer version; upgrade this node", row.name),
             )
         })?;
-        let tokens = TargetTokens::new(&self.ports, lane, stored, connection.auth.clone());
-        let http = self.clients.get(&self.ports, stored, &connection, &destination.endpoint)?;
-        Ok(ResolvedDestination { destination, cloud_events, connection, tokens, http })
+        let prepared = Arc::new(Prepared { destination, cloud_events, connection });
+        // A customer-managed key can be revoked at its provider, which changes no view. So each call decrypts with it.
+        if view.keys.own_key(stored.uid).is_none() {
+            self.prepared.keep(view.index, row.uid, &prepared);
+        }
+        Ok(prepared)
     }
 
     /// Sends one request. A token that gets a 401 is not used again.
     async fn deliver(&self, target: &Target, invocation: &Invocation<'_>) -> Result<AttemptOutcome, AttemptOutcome> {
         let lane = invocation.view.lane(invocation.target).ok_or(AttemptOutcome::Cancelled)?;
-        let ResolvedDestination { destination, cloud_events, connection, tokens, http } =
-            self.resolve(&invocation.view, lane, &target.arn).await?;
+        let (prepared, tokens, http) = self.resolve(&invocation.view, lane, &target.arn).await?;
+        let Prepared { destination, cloud_events, connection } = &*prepared;
         let token = tokens.bearer().await?;
-        let cloud_event = CloudEvent::of(cloud_events, &invocation.event, &target.input, &invocation.payload.body)?;
+        let cloud_event = CloudEvent::of(*cloud_events, &invocation.event, &target.input, &invocation.payload.body)?;
         let parts = RequestParts {
-            destination: &destination,
-            connection: &connection,
+            destination,
+            connection,
             parameters: invocation.http,
             delivery: invocation.delivery,
             body: cloud_event.as_ref().map_or(&invocation.payload.body, |event| &event.data),
@@ -213,7 +239,7 @@ impl DestinationInvoker {
         };
         // Older nodes would show these words to callers who may not read the event.
         if let Some(message) = outcome.failure_message().filter(|_| invocation.view.has(Feature::EncryptedQuotations)) {
-            let words = evidence::describe((&destination, &connection, parts.token), &url, answer.as_ref().ok());
+            let words = evidence::describe((destination, connection, parts.token), &url, answer.as_ref().ok());
             *message = EventText::quoting(&format!("{message}. "), Quotation::new(&words), "");
         }
         Ok(outcome)

@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use serde_json::value::RawValue;
 
+use bascule_routing::detail::is_object;
 use bascule_routing::envelope::quote;
 
 use super::Line;
@@ -28,13 +29,21 @@ impl Line<'_> {
         text.push_str("\"event\":");
         // Keep the output one object on one line: quote non-JSON input, and replace line breaks in JSON, where they are
         // only whitespace.
-        match serde_json::from_str::<&RawValue>(self.event) {
-            Ok(raw) if has_line_break(raw.get()) => text.push_str(&raw.get().replace(['\n', '\r'], " ")),
-            Ok(raw) => text.push_str(raw.get()),
-            Err(_) => quote(&mut text, self.event),
+        match as_json(self.event) {
+            Some(json) if has_line_break(json) => text.push_str(&json.replace(['\n', '\r'], " ")),
+            Some(json) => text.push_str(json),
+            None => quote(&mut text, self.event),
         }
         text + "}\n"
     }
+}
+
+/// Returns the JSON value without surrounding whitespace. Only a transformed input needs the parser.
+fn as_json(text: &str) -> Option<&str> {
+    if text.starts_with('{') && is_object(text) {
+        return Some(text);
+    }
+    serde_json::from_str::<&RawValue>(text).ok().map(RawValue::get)
 }
 
 fn push_field(text: &mut String, name: &str, value: &str) {
@@ -69,6 +78,8 @@ mod tests {
             ("{\"a\":1.10}", "{\"a\":1.10}"),
             ("{\n \"a\": 1\r\n}", "{  \"a\": 1  }"),
             ("no json\n{", "\"no json\\n{\""),
+            ("{},\"group\":{}", "\"{},\\\"group\\\":{}\""),
+            (" [1] ", "[1]"),
             ("1} {2", "\"1} {2\""),
         ] {
             for fields in [&[][..], &[("msg", "m\n")]] {

@@ -153,6 +153,5 @@ impl GroupWriter<'_> {
 /// Returns the group's name, without the `:*` suffix that AWS adds for its streams.
 #[must_use]
 pub fn group_name(arn: &Arn) -> &str {
-    let name = arn.resource_of("logs", KIND).unwrap_or_default();
-    name.strip_suffix(":*").unwrap_or(name)
+    arn.log_group_name().unwrap_or_default()
 }

@@ -60,7 +60,13 @@ impl Client {
         let stamp = Stamp { control_index: view.index.0, rules, order: Some(Box::new(order)), ..Stamp::default() };
         let guard = EventGuard { position: 0, token: Some(lasting_token(event, 5)) };
         let guards = Some(Guards { events: vec![guard], ..Guards::default() });
-        let append = Append { events: vec![event_of(event, stamp)], token: None, origin: None, guards };
+        let append = Append {
+            events: vec![event_of(event, stamp)],
+            token: None,
+            origin: None,
+            guards,
+            defers_index: self.defers_index(),
+        };
         let group = self.shards[usize::from(key) % self.shards.len()];
         let put = reached.groups.shard(group, None, vec![Command { kind: Some(Kind::Append(append)) }]);
         reached.ask(put).await?.ok().map(drop)

@@ -66,7 +66,8 @@ impl Client {
             }
             let ids: Vec<[u8; 16]> = batch.iter().map(|_| self.rng.bytes()).collect();
             batch.iter_mut().zip(&ids).for_each(|(put, id)| put.ids.push(*id));
-            let answer = reached.ask(reached.groups.shard(group, None, commands(batch, &ids, archived))).await;
+            let commands = commands(batch, &ids, archived, self.defers_index());
+            let answer = reached.ask(reached.groups.shard(group, None, commands)).await;
             match (answer, self.bug) {
                 (Some(Ok(replies)), _) => {
                     let [Reply::Results(results)] = replies.as_slice() else {
@@ -93,7 +94,7 @@ fn answer_of(group: GroupId, result: &StoreResult) -> ([u8; 16], Acked) {
 }
 
 /// Returns a guarded append, as `routing` builds it, and the call's audit record.
-fn commands(batch: &[OrderedPut], ids: &[[u8; 16]], archived: bool) -> Vec<Command> {
+fn commands(batch: &[OrderedPut], ids: &[[u8; 16]], archived: bool, defers_index: bool) -> Vec<Command> {
     let (mut events, mut guards) = (Vec::new(), Guards::default());
     for (position, (put, id)) in (0_u32..).zip(batch.iter().zip(ids)) {
         let order = OrderStamp {
@@ -112,6 +113,6 @@ fn commands(batch: &[OrderedPut], ids: &[[u8; 16]], archived: bool) -> Vec<Comma
         let token = Token { kept_ms: TOKEN_KEPT_MS, ..token_of(put.token, *id) };
         guards.events.push(EventGuard { position, token: Some(Box::new(token)) });
     }
-    let append = Append { events, token: None, origin: None, guards: Some(guards) };
+    let append = Append { events, token: None, origin: None, guards: Some(guards), defers_index };
     vec![Command { kind: Some(Kind::Append(append)) }, Command::audit_record(Bytes::from(ids.concat()))]
 }

@@ -260,7 +260,13 @@ impl World {
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
         let replies = self.apply(vec![Command {
-            kind: Some(Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None })),
+            kind: Some(Kind::Append(Append {
+                events: vec![event],
+                token: None,
+                origin: None,
+                guards: None,
+                defers_index: true,
+            })),
         }]);
         let [Reply::Appended(sequences)] = replies.as_slice() else { panic!("{replies:?}") };
         for rule in &rules {

@@ -23,6 +23,8 @@ pub(super) enum Effect {
 
 /// Nothing changes until a caller uses the feature.
 const ON_REQUEST: &[Effect] = &[];
+/// Only the stored form changes.
+const NOT_VISIBLE: &[Effect] = &[];
 const NOTHING_TO_DO: &str = "Nothing.";
 
 /// The features of levels 0 to 2. The upgrade guide has their effects, and [`EARLY_LEVELS`] refers to it.
@@ -83,6 +85,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     ),
     (Feature::ClusterSettings, ON_REQUEST),
     (Feature::DeadLetterQueueRedrive, ON_REQUEST),
+    (Feature::DeferredIndex, NOT_VISIBLE),
     (
         Feature::DeadLettersUnlimited,
         &[behavior(

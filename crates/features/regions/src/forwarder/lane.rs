@@ -220,7 +220,7 @@ mod tests {
             let (id, stamp) =
                 (Bytes::from(vec![id; 16]), Stamp { control_index: 1, rules: vec![10], ..Stamp::default() });
             let event = Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: Bytes::new() };
-            Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None })
+            Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None, defers_index: false })
         };
         let park = |target, sequence| {
             let (pending, why) =

@@ -114,7 +114,11 @@ impl World {
                 let event = shard::Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp: Some(stamp), frame };
                 let token = Some(token.replacing(step.obsolete));
                 let (name, due) = (step.schedule.name.replace("default/", ""), step.spec.progress.unwrap().next.due_ms);
-                (name, Millis(due), shard::Append { events: vec![event], token, origin: None, guards: None })
+                (
+                    name,
+                    Millis(due),
+                    shard::Append { events: vec![event], token, origin: None, guards: None, defers_index: false },
+                )
             });
             (step, proposal)
         };

@@ -110,8 +110,13 @@ impl World {
             run_floor: None,
             share: None,
         };
-        let append =
-            shard::Kind::Append(shard::Append { events: vec![event], token: Some(token), origin: None, guards: None });
+        let append = shard::Kind::Append(shard::Append {
+            events: vec![event],
+            token: Some(token),
+            origin: None,
+            guards: None,
+            defers_index: false,
+        });
         let entry = shard::Entry {
             time_ms: self.now.0,
             only_in_term: 0,

@@ -1,6 +1,7 @@
 //! Wire format of the match stamp, which says who gets an event.
 
 use prost::Message;
+use smallvec::{SmallVec, smallvec};
 
 use bascule_model::id;
 
@@ -90,5 +91,8 @@ pub struct DirectTarget {
 /// Hashes a match stamp. Encrypted frames are bound to this hash, so rows store it with the frame.
 #[must_use]
 pub fn stamp_hash(stamp: &Stamp) -> [u8; 16] {
-    id::hash("stamp", &[&codec::encode(stamp)])
+    // This is `codec::encode` without its allocation.
+    let mut bytes: SmallVec<[u8; 128]> = smallvec![codec::VERSION; 1 + stamp.encoded_len()];
+    stamp.encode_raw(&mut &mut bytes[1..]);
+    id::hash("stamp", &[&bytes])
 }

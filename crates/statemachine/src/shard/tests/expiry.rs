@@ -25,7 +25,13 @@ fn put(number: u64) -> Kind {
         ..Token::default()
     };
     let guards = Some(Guards { events: vec![EventGuard { position: 0, token: Some(token.into()) }], attempt: name });
-    Kind::Append(Append { events: vec![event(1, 1, &[10], &[])], token: None, origin: None, guards })
+    Kind::Append(Append {
+        events: vec![event(1, 1, &[10], &[])],
+        token: None,
+        origin: None,
+        guards,
+        defers_index: false,
+    })
 }
 
 #[test]

@@ -9,11 +9,12 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::naive::{Naive, State, created_at, rule_of};
-use super::{append, entry, event, run, sized_frame};
+use super::{entry, event, run, sized_frame};
 use crate::codec;
 use crate::codec::shard::{
-    Attach, Checkpoint, DeadLetter, DeadLetterRow, Detach, DetachReason, Enqueue, Entry, Event, Expire, FinalStatus,
-    Item, Kind, Measure, MessageRow, Outcome, ParkedDelivery, Receipt, Receive, Redrive, Settle, Settlement, Tombstone,
+    Append, Attach, Checkpoint, DeadLetter, DeadLetterRow, Detach, DetachReason, Enqueue, Entry, Event, Expire,
+    FinalStatus, Item, Kind, Measure, MessageRow, Outcome, ParkedDelivery, Receipt, Receive, Redrive, Settle,
+    Settlement, Tombstone,
 };
 use crate::key::Range;
 use crate::overlay::{InMemory, Overlay};
@@ -87,7 +88,8 @@ fn resolve(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let event = Event { event_id: id_of(*id).0.to_vec().into(), ..event(*bus, *control, &rules, &direct) };
             // Rows with and without bodies are mixed, as after an upgrade.
             let event = if *id == 0 { event } else { Event { frame: sized_frame(1, *id), ..event } };
-            (append([event]), format!("{reply:?}"))
+            let append = Append { events: vec![event], defers_index: *id > 1, ..Append::default() };
+            (Kind::Append(append), format!("{reply:?}"))
         }
         Op::Checkpoint { picks, advance, back } => {
             let mut ended = 0;
@@ -346,7 +348,10 @@ fn measured(rows: &InMemory, naive: &Naive) -> Result<(), TestCaseError> {
 
 /// Checks SH-11, and that each event's pending deliveries match the model.
 fn indexed(rows: &InMemory, naive: &Naive, kept: &BTreeMap<u64, u32>) -> Result<(), TestCaseError> {
-    prop_assert_eq!(numbers(rows, Table::EventIds).len(), kept.len());
+    let stored = kept.keys().map(|sequence| crate::shard::event_rows::read(rows, *sequence).unwrap().unwrap());
+    let deferred: Vec<_> = stored.filter(|row| row.is_index_deferred).collect();
+    prop_assert!(deferred.iter().all(|row| row.owners == 0));
+    prop_assert_eq!(numbers(rows, Table::EventIds).len() + deferred.len(), kept.len());
     for (bus, id) in (1..4).flat_map(|bus| (0..4).map(move |id| (bus, id))) {
         let found = read::sequences_of(rows, Uid(bus), id_of(id), usize::MAX).unwrap();
         let of_id = kept.keys().filter(|sequence| naive.ids[sequence] == (bus, id));

@@ -48,7 +48,13 @@ fn event(bus: u64, control_index: u64, rules: &[u64], direct: &[(u64, u64)]) -> 
 }
 
 fn append(events: impl IntoIterator<Item = Event>) -> Kind {
-    Kind::Append(Append { events: events.into_iter().collect(), token: None, origin: None, guards: None })
+    Kind::Append(Append {
+        events: events.into_iter().collect(),
+        token: None,
+        origin: None,
+        guards: None,
+        defers_index: false,
+    })
 }
 
 /// A frame of feature level 3 with this many slots, whose payload had 1,000 bytes before it was compressed.

@@ -3,9 +3,9 @@
 use bascule_model::id::EventId;
 use bascule_model::uid::{Sequence, Uid};
 
-use super::{append, entry, event, run};
+use super::{append, entry, event, run, sized_frame};
 use crate::codec::shard::{
-    Checkpoint, Detach, DetachReason, Expire, FinalStatus, Item, Kind, Measure, Outcome, ParkedDelivery,
+    Append, Checkpoint, Detach, DetachReason, Event, Expire, FinalStatus, Item, Kind, Measure, Outcome, ParkedDelivery,
 };
 use crate::key::Range;
 use crate::limits::MEASURE_LIMIT_ROWS;
@@ -62,6 +62,38 @@ fn each_copy_of_an_event_id_is_found_until_it_finishes() {
     let checkpoint = Checkpoint { watermark: 4, outcomes: vec![ended(1)] };
     run(&mut rows, 1, &entry(3, [Kind::Checkpoint(checkpoint)]));
     assert_eq!(found(&rows, 1), []);
+}
+
+#[test]
+fn only_small_events_near_the_watermark_lack_their_index_entry() {
+    const NEAR: u64 = crate::limits::DEFERRED_INDEX_LIMIT_EVENTS;
+    let id = |number: u64| EventId(u128::from(number).to_be_bytes());
+    let put = |number| {
+        let padding = vec![0; if number == 2 { 1_024 } else { 0 }];
+        let frame = [&sized_frame(1, 0)[..], &padding].concat().into();
+        Event { event_id: id(number).0.to_vec().into(), frame, ..event(1, 5, &[20], &[]) }
+    };
+    let indexed = |rows: &InMemory| -> Vec<u64> {
+        let index = rows.scan(&Range::all(Table::EventIds, []), 9).unwrap();
+        index.iter().filter_map(|(key, _)| key.numbers().last()).collect()
+    };
+    let is_found =
+        |rows: &InMemory, number| read::sequences_of(rows, Uid(1), id(number), 9).unwrap() == [Sequence(number)];
+    let mut rows = InMemory::default();
+    for numbers in Vec::from_iter(1..=NEAR + 1).chunks(10) {
+        let events = numbers.iter().copied().map(put).collect();
+        run(&mut rows, 1, &entry(1, [Kind::Append(Append { events, defers_index: true, ..Append::default() })]));
+    }
+    assert_eq!(indexed(&rows), [2, NEAR + 1]);
+    assert!([1, 2, 3, 64, 65, 66, NEAR, NEAR + 1].iter().all(|number| is_found(&rows, *number)));
+
+    let pending = vec![ParkedDelivery { sequence: 3, attempts: 1, due_ms: 9, fault: "f".to_owned() }];
+    let why = DetachReason::Failing as i32;
+    let detach = Detach { target: 21, rule: 20, pending, followed: 3, lane: false, why, created_at: 5 };
+    let checkpoint = Checkpoint { watermark: 5, outcomes: Vec::new() };
+    run(&mut rows, 1, &entry(2, [Kind::Detach(detach), Kind::Checkpoint(checkpoint)]));
+    assert_eq!(indexed(&rows), [3, NEAR + 1]);
+    assert_eq!([1, 2, 3, 4, 5].map(|number| is_found(&rows, number)), [false, false, true, false, true]);
 }
 
 /// An event stored before the index existed is delivered and deleted normally, but cannot be looked up by id.
