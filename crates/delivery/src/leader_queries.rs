@@ -171,6 +171,11 @@ fn unexpected_reply(group: GroupId, reply: Option<Reply>) -> LeaderQueryError {
     }
 }
 
+/// Takes the result of `next_visible`, and returns the groups that have a visible message.
+fn due_now(firsts: Vec<(u64, GroupId)>) -> Vec<GroupId> {
+    firsts.into_iter().filter(|(due_in_ms, _)| *due_in_ms == 0).map(|(_, group)| group).collect()
+}
+
 impl LeaderQueries for LocalQueries {
     fn barrier(&self) -> PortFuture<'_, Result<ControlIndex, LeaderQueryError>> {
         Box::pin(async move {
@@ -183,10 +188,7 @@ impl LeaderQueries for LocalQueries {
     }
 
     fn groups_with_messages(&self, queue: Uid) -> PortFuture<'_, Vec<GroupId>> {
-        Box::pin(async move {
-            let visible = self.next_visible(queue).into_iter().filter(|(due_in_ms, _)| *due_in_ms == 0);
-            visible.map(|(_, group)| group).collect()
-        })
+        Box::pin(async move { due_now(self.next_visible(queue)) })
     }
 
     fn unreachable_groups(&self) -> Vec<GroupId> {
@@ -194,7 +196,7 @@ impl LeaderQueries for LocalQueries {
         Vec::new()
     }
 
-    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()> {
+    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, Vec<GroupId>> {
         Box::pin(async move {
             let waiter = self.0.leadership.queue(queue);
             let began = self.0.clock.boot();
@@ -204,9 +206,10 @@ impl LeaderQueries for LocalQueries {
                 // Subscribe before checking, so that no notification is missed.
                 heard.as_mut().enable();
                 let left_ms = limit_ms.saturating_sub(self.0.clock.boot().since(began));
-                let due_in_ms = self.next_visible(queue).first().map(|(due_in_ms, _)| *due_in_ms);
+                let firsts = self.next_visible(queue);
+                let due_in_ms = firsts.first().map(|(due_in_ms, _)| *due_in_ms);
                 if left_ms == 0 || due_in_ms == Some(0) {
-                    break;
+                    return due_now(firsts);
                 }
                 let wait = Duration::from_millis(due_in_ms.unwrap_or(left_ms).min(left_ms));
                 // Check again after a notification or a timeout.

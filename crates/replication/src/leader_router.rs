@@ -34,8 +34,7 @@ pub(crate) async fn answer(
     match query {
         ForwardedQuery::Hinted { queue } => Ok(QueryResponse::Groups(query_handler.groups_with_messages(queue).await)),
         ForwardedQuery::Visible { queue, limit_ms } => {
-            query_handler.visible(queue, limit_ms).await;
-            Ok(QueryResponse::Groups(query_handler.groups_with_messages(queue).await))
+            Ok(QueryResponse::Groups(query_handler.visible(queue, limit_ms).await))
         }
         ForwardedQuery::Depth { group, queue } => query_handler.depth(group, queue).await.map(QueryResponse::Depth),
         ForwardedQuery::Archive { group, query } => {
@@ -134,7 +133,7 @@ impl LeaderRouter {
     }
 
     /// Waits until another node reports a visible message, or for a moment if one cannot be asked. May never return.
-    async fn visible_elsewhere(&self, queue: Uid, limit_ms: u64) {
+    async fn visible_elsewhere(&self, queue: Uid, limit_ms: u64) -> Vec<GroupId> {
         let query = ForwardedQuery::Visible { queue, limit_ms };
         let limit = Duration::from_millis(limit_ms + HINT_LIMIT_MS);
         let mut asking: FuturesUnordered<_> = self
@@ -148,17 +147,17 @@ impl LeaderRouter {
                 let answer = if is_silent { None } else { call.await };
                 let Some(answer) = answer else {
                     tokio::time::sleep(Duration::from_millis(HINT_LIMIT_MS)).await;
-                    return Some(());
+                    return Some(Vec::new());
                 };
                 match answer {
-                    Ok(QueryResponse::Groups(groups)) if !groups.is_empty() => Some(()),
+                    Ok(QueryResponse::Groups(groups)) if !groups.is_empty() => Some(groups),
                     _ => None,
                 }
             })
             .collect();
         while let Some(heard) = asking.next().await {
-            if heard.is_some() {
-                return;
+            if let Some(groups) = heard {
+                return groups;
             }
         }
         futures_util::future::pending().await
@@ -285,12 +284,12 @@ impl LeaderQueries for LeaderRouter {
         reach.unreachable(&self.groups.heartbeat_reach.lock())
     }
 
-    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()> {
+    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, Vec<GroupId>> {
         Box::pin(async move {
             tokio::select! {
                 biased;
-                () = self.query_handler.visible(queue, limit_ms) => {}
-                () = self.visible_elsewhere(queue, limit_ms) => {}
+                groups = self.query_handler.visible(queue, limit_ms) => groups,
+                groups = self.visible_elsewhere(queue, limit_ms) => groups,
             }
         })
     }

@@ -180,8 +180,9 @@ pub trait LeaderQueries: Send + Sync {
     /// Returns the groups whose leader this node has been unable to ask for longer than an election takes.
     fn unreachable_groups(&self) -> Vec<GroupId>;
 
-    /// Waits until the queue may have a visible message, or for at most `limit_ms`.
-    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, ()>;
+    /// Waits until the queue may have a visible message, or for at most `limit_ms`. Returns the groups with messages
+    /// of the first leader that has any.
+    fn visible(&self, queue: Uid, limit_ms: u64) -> PortFuture<'_, Vec<GroupId>>;
 
     /// Receives messages from a group and hides them. Those received too often move to the dead-letter queue instead.
     fn receive(&self, group: GroupId, receive: Receive)

@@ -91,7 +91,7 @@ struct Subscription {
     next_groups: Option<oneshot::Receiver<Vec<GroupId>>>,
     /// The results of the requests that are being applied.
     settling: Option<oneshot::Receiver<Result<Vec<SubscribeSettled>, Refusal>>>,
-    /// Whether a watch has ended since the last poll.
+    /// Whether a watch has ended, and since then no message was received and the leaders were not asked.
     expects_message: bool,
     changes: watch::Receiver<ControlIndex>,
     /// What followed the last acks, if it was read with them.
@@ -243,8 +243,9 @@ impl Subscription {
         self.watch = for_queue.then(|| self.watch.take().unwrap_or_else(start));
         let request = tokio::select! {
             request = opened.next(requests::later) => Some(request?),
-            Some(()) = OptionFuture::from(self.watch.as_mut()) => {
-                (self.watch, self.expects_message) = (None, true);
+            Some(groups) = OptionFuture::from(self.watch.as_mut()) => {
+                // The next poll need not ask the leaders first. The one after it does, so no group is left out.
+                (self.watch, self.unasked_groups, self.expects_message) = (None, groups.into(), true);
                 self.flow.woken();
                 None
             }
@@ -379,6 +380,7 @@ impl Subscription {
             match received {
                 Ok(received) if received.is_empty() => {}
                 Ok(received) => {
+                    self.expects_message = false;
                     // After a full receive, this group probably has more, and it may be cheaper than the others.
                     if received.len() < limit as usize {
                         self.unasked_groups = groups;

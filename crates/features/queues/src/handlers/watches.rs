@@ -13,19 +13,22 @@ use bascule_ingress::services::Services;
 use bascule_model::ambient::PortFuture;
 use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, Pool};
-use bascule_model::uid::Uid;
+use bascule_model::uid::{GroupId, Uid};
 
 use crate::limits::{LISTENER_LIMIT_WATCHES, SUBSCRIBE_CHECK_INTERVAL_MS, UNWATCHED_POLL_MS};
 
 /// Resolves when the queue may have a message. Any holder drives it, so a stalled stream delays no other.
-pub(super) type Watch = Shared<PortFuture<'static, ()>>;
+pub(super) type Watch = Shared<Wait<'static>>;
+
+/// Returns the groups that are known to have a message.
+type Wait<'a> = PortFuture<'a, Vec<GroupId>>;
 
 /// The subscribers' account, and the queue.
 type Key = (AccountId, Uid);
 
 pub(crate) struct Watches {
     slots: Pool,
-    by_queue: Mutex<BTreeMap<Key, WeakShared<PortFuture<'static, ()>>>>,
+    by_queue: Mutex<BTreeMap<Key, WeakShared<Wait<'static>>>>,
 }
 
 impl Default for Watches {
@@ -36,15 +39,10 @@ impl Default for Watches {
 
 impl Watches {
     /// Runs `wait` if the account has a slot left, and otherwise only pauses until the next poll.
-    pub(super) fn limited<'a>(
-        &self,
-        account: AccountId,
-        accounts: Accounts,
-        wait: PortFuture<'a, ()>,
-    ) -> PortFuture<'a, ()> {
+    pub(super) fn limited<'a>(&self, account: AccountId, accounts: Accounts, wait: Wait<'a>) -> Wait<'a> {
         match self.slots.take(account, 1, accounts) {
-            Ok(slot) => Box::pin(wait.map(move |()| drop(slot))),
-            Err(_) => Box::pin(tokio::time::sleep(Duration::from_millis(UNWATCHED_POLL_MS))),
+            Ok(slot) => Box::pin(wait.inspect(move |_| drop(slot))),
+            Err(_) => Box::pin(tokio::time::sleep(Duration::from_millis(UNWATCHED_POLL_MS)).map(|()| Vec::new())),
         }
     }
 
@@ -54,9 +52,9 @@ impl Watches {
         let rounds = async move {
             loop {
                 let began = clock.boot();
-                leaders.visible(queue, SUBSCRIBE_CHECK_INTERVAL_MS).await;
+                let groups = leaders.visible(queue, SUBSCRIBE_CHECK_INTERVAL_MS).await;
                 if clock.boot().since(began) < SUBSCRIBE_CHECK_INTERVAL_MS {
-                    return;
+                    return groups;
                 }
             }
         };
@@ -65,7 +63,7 @@ impl Watches {
         })
     }
 
-    fn join(&self, key: Key, start: impl FnOnce() -> PortFuture<'static, ()>) -> Watch {
+    fn join(&self, key: Key, start: impl FnOnce() -> Wait<'static>) -> Watch {
         let mut all = self.by_queue.lock();
         if let Some(running) = all.get(&key).and_then(WeakShared::upgrade).filter(|it| it.peek().is_none()) {
             return running;
@@ -88,11 +86,11 @@ mod tests {
     #[test]
     fn a_watch_is_shared_only_until_it_ends_or_all_have_left() {
         let (watches, key) = (Watches::default(), |queue| (AccountId::default(), Uid(queue)));
-        let starts_anew = |queue| watches.join(key(queue), || Box::pin(ready(()))).now_or_never().is_some();
+        let starts_anew = |queue| watches.join(key(queue), || Box::pin(ready(Vec::new()))).now_or_never().is_some();
         let running = watches.join(key(1), || Box::pin(pending()));
         assert!(!starts_anew(1) && starts_anew(2));
         drop(running);
-        let _stalled = watches.join(key(1), || Box::pin(ready(())));
+        let _stalled = watches.join(key(1), || Box::pin(ready(Vec::new())));
         assert!(starts_anew(1));
         assert!(watches.join(key(1), || Box::pin(pending())).now_or_never().is_none());
     }
@@ -100,7 +98,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn an_account_beyond_its_share_polls_while_others_are_woken() {
         let (watches, accounts) = (Watches::default(), Accounts { count: 2, management: AccountId::default() });
-        let wait = |account| watches.limited(AccountId::from_number(account).unwrap(), accounts, Box::pin(ready(())));
+        let wait =
+            |account| watches.limited(AccountId::from_number(account).unwrap(), accounts, Box::pin(ready(Vec::new())));
         let held = Vec::from_iter((0..LISTENER_LIMIT_WATCHES).map(|_| wait(1)));
         assert!(wait(1).now_or_never().is_none() && wait(0).now_or_never().is_some());
         wait(1).await;
