@@ -2,6 +2,7 @@
 //!
 //! The events go to a file, or with `--webhook` to an HTTPS receiver. `--stages` adds the processor time by stage, for
 //! which it needs `perf`. Set `BASCULE_BENCH_BESIDE` to another `basculed`, such as an older build, to measure both in turn.
+//! `--sparse` also measures 1,000 targets that each get few events, and of which ten are down.
 
 use std::env;
 use std::io::{self, Write};
@@ -58,6 +59,9 @@ async fn main() -> Outcome {
     let mut builds = vec![("this build", Workload::form(None, destination).await?, Vec::new())];
     if let Some(other) = env::var_os("BASCULE_BENCH_BESIDE") {
         builds.push(("the other", Workload::form(Some(PathBuf::from(other)), destination).await?, Vec::new()));
+    }
+    if has_flag("--sparse") {
+        builds.push(("1,000 targets", Workload::form(None, Destination::SparseTargets).await?, Vec::new()));
     }
     for number in 0..=ROUNDS {
         writeln!(io::stderr(), "round {number} of {ROUNDS}")?;

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
+use bascule_api::admin::v1::UpdateQuotasRequest;
 use bascule_api::v1::PutEventsRequestEntry;
 use tempfile::TempDir;
 use tokio::task::JoinSet;
@@ -18,6 +19,11 @@ use crate::{Outcome, orders, wait};
 pub const BATCH: u64 = 10;
 /// With its envelope, such an event has 1 KiB.
 const DETAIL_BYTES: usize = 830;
+/// The rules of [`Destination::SparseTargets`].
+const SPARSE_RULES: u64 = 1_000;
+/// The target of one in this many of them is down.
+const DOWN_EVERY: u64 = 100;
+const LOG_GROUP: &str = "arn:aws:logs:us-east-1:000000000000:log-group:all";
 const LIMIT: Duration = Duration::from_secs(600);
 
 /// What one node has spent.
@@ -56,14 +62,17 @@ pub enum Destination {
     File,
     /// Signed requests over HTTPS.
     Webhook,
+    /// The targets of 1,000 rules, in turn. Ten are webhooks that always fail, and the others write to the file.
+    SparseTargets,
 }
 
-/// The cluster, with a rule that matches every event.
+/// The cluster, in which one rule matches each event.
 pub struct Workload {
     nodes: Nodes,
     /// The numbers of the nodes, in the order of [`Costs::nodes`].
     order: [u64; 3],
     client: Client,
+    destination: Destination,
     delivered: TempDir,
     _receiver: Option<Receiver>,
 }
@@ -83,15 +92,14 @@ impl Workload {
         let nodes = Nodes::form(&plan).await?;
         let leader = nodes.leader(1, &nodes.numbers()).await?;
         let client = nodes.client(leader).await?;
-        client.rule("", "all", r#"{"source":["shop"],"detail":{"status":["placed"]}}"#).await?;
-        let receiver = (destination == Destination::Webhook).then(|| nodes.receiver()).transpose()?;
-        let arn = match &receiver {
-            Some(receiver) => client.destination("all", &receiver.url("/all"), signing()).await?,
-            None => "arn:aws:logs:us-east-1:000000000000:log-group:all".to_owned(),
-        };
-        client.targets("", "all", vec![target("all", &arn)]).await?;
+        let receiver = (destination != Destination::File).then(|| nodes.receiver()).transpose()?;
+        match (&receiver, destination) {
+            (Some(receiver), Destination::SparseTargets) => add_sparse_rules(&client, receiver).await?,
+            (Some(receiver), _) => client.webhook("all", &pattern(0), &receiver.url("/all")).await?,
+            (None, _) => add_rule(&client, "all", 0, LOG_GROUP).await?,
+        }
         let order = [leader, leader % 3 + 1, (leader + 1) % 3 + 1];
-        Ok(Self { nodes, order, client, delivered, _receiver: receiver })
+        Ok(Self { nodes, order, client, destination, delivered, _receiver: receiver })
     }
 
     /// The process ids, in the order of [`Costs::nodes`].
@@ -107,23 +115,28 @@ impl Workload {
     /// # Errors
     /// Fails if a put is rejected, or not all events are delivered.
     pub async fn run(&self, producers: u64, calls: u64) -> Outcome<Costs> {
-        let before = self.client.counts("", "all", "all").await?.delivered;
+        let is_sparse = self.destination == Destination::SparseTargets;
+        let (before, events) = (self.delivered().await?, producers * calls * BATCH);
         let costs = self
             .measure(async {
                 let mut running = JoinSet::<Outcome>::new();
                 for producer in 0..producers {
                     let (client, batch) = (self.client.clone(), batch(producer));
                     running.spawn(async move {
-                        for _ in 0..calls {
-                            client.put(batch.clone()).await?;
+                        for call in producer * calls..(producer + 1) * calls {
+                            let mut entries = batch.clone();
+                            for (number, entry) in (call * BATCH..).zip(&mut entries).filter(|_| is_sparse) {
+                                entry.detail_type = kind(number % SPARSE_RULES);
+                            }
+                            client.put(entries).await?;
                         }
                         Ok(())
                     });
                 }
                 running.join_all().await.into_iter().collect::<Outcome>()?;
-                let expected = before + producers * calls * BATCH;
+                let expected = before + events - if is_sparse { events.div_ceil(DOWN_EVERY) } else { 0 };
                 wait::until_every(wait::LONG_PAUSE, "all deliveries", LIMIT, async || {
-                    Ok((self.client.counts("", "all", "all").await?.delivered >= expected).then_some(()))
+                    Ok((self.delivered().await? >= expected).then_some(()))
                 })
                 .await
             })
@@ -162,6 +175,18 @@ impl Workload {
         self.nodes.end()
     }
 
+    async fn delivered(&self) -> Outcome<u64> {
+        if self.destination != Destination::SparseTargets {
+            return Ok(self.client.counts("", "all", "all").await?.delivered);
+        }
+        // Asking each target would add to the costs.
+        let mut lines = 0;
+        for file in std::fs::read_dir(self.delivered.path())? {
+            lines += std::fs::read_to_string(file?.path())?.lines().count() as u64;
+        }
+        Ok(lines)
+    }
+
     async fn measure(&self, work: impl Future<Output = Outcome>) -> Outcome<Costs> {
         let (before, began) = (self.read()?, Instant::now());
         work.await?;
@@ -194,6 +219,33 @@ impl Workload {
     }
 }
 
+fn kind(number: u64) -> String {
+    format!("Order{number:06}")
+}
+
+fn pattern(number: u64) -> String {
+    format!(r#"{{"source":["shop"],"detail-type":["{}"],"detail":{{"status":["placed"]}}}}"#, kind(number))
+}
+
+async fn add_rule(client: &Client, name: &str, number: u64, arn: &str) -> Outcome {
+    client.rule("", name, &pattern(number)).await?;
+    client.targets("", name, vec![target(name, arn)]).await.map(drop)
+}
+
+async fn add_sparse_rules(client: &Client, receiver: &Receiver) -> Outcome {
+    let quotas = UpdateQuotasRequest { rules_per_event_bus: Some(2_000), ..UpdateQuotasRequest::default() };
+    client.session().quotas().update_quotas(quotas).await?;
+    for number in 0..SPARSE_RULES {
+        let name = format!("rule-{number}");
+        let arn = match number % DOWN_EVERY {
+            0 => client.destination(&name, &receiver.url("/status/503"), signing()).await?,
+            _ => LOG_GROUP.to_owned(),
+        };
+        add_rule(client, &name, number, &arn).await?;
+    }
+    Ok(())
+}
+
 fn batch(producer: u64) -> Vec<PutEventsRequestEntry> {
-    (0..BATCH).map(|at| entry("shop", "OrderPlaced", &orders::order(producer * BATCH + at, DETAIL_BYTES))).collect()
+    (0..BATCH).map(|at| entry("shop", &kind(0), &orders::order(producer * BATCH + at, DETAIL_BYTES))).collect()
 }

@@ -44,6 +44,7 @@ mod time;
 mod timestamp;
 pub mod transport;
 pub mod upgrade;
+mod waiting_receives;
 mod wire;
 
 #[cfg(test)]

@@ -16,6 +16,10 @@ pub const GROUP_WAITING_LIMIT_BYTES: usize = 8 * 1_048_576;
 pub const NODE_WAITING_LIMIT_BYTES: usize = 64 * 1_048_576;
 /// Maximum pending calls per group. Each has at least one command.
 pub const GROUP_WAITING_LIMIT_CALLS: usize = 8_192;
+/// Maximum receives that wait at a group's leader for a new message. Further ones are answered at once, with none.
+pub const GROUP_WAITING_LIMIT_RECEIVES: usize = 1_024;
+/// The longest that such a receive waits.
+pub const RECEIVE_WAIT_LIMIT_MS: u64 = 1_000;
 /// New events that have not entered the log after this long are refused.
 pub const QUEUED_LIMIT_MS: u64 = 2_000;
 /// Size of the in-memory cache of each group's newest log entries.

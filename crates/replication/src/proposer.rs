@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -29,10 +30,12 @@ use crate::group::Group;
 use crate::limits::{
     BATCH_WAIT_LIMIT_US, ENTRY_LIMIT_BYTES, ENTRY_LIMIT_COMMANDS, ENTRY_SOFT_BYTES, GROUP_OPEN_LIMIT_ENTRIES,
     GROUP_WAITING_LIMIT_BYTES, GROUP_WAITING_LIMIT_CALLS, NODE_WAITING_LIMIT_BYTES, QUEUED_LIMIT_MS,
+    RECEIVE_WAIT_LIMIT_MS,
 };
 use crate::machine::ApplyReply;
 use crate::runtime;
 use crate::time::GroupTime;
+use crate::waiting_receives::{self, Ticket, WaitingReceives};
 
 type ReplySender = oneshot::Sender<Result<Vec<Reply>, ProposeError>>;
 
@@ -43,6 +46,24 @@ struct ProposalCall {
     only_in_term: Option<u64>,
     replied: ReplySender,
     claim: Claim,
+}
+
+type SharedReceives = Arc<Mutex<WaitingReceives<ProposalCall>>>;
+
+/// Withdraws a waiting receive when its caller is gone.
+struct WithdrawOnDrop<'a>(&'a SharedReceives, Ticket);
+
+impl WithdrawOnDrop<'_> {
+    /// Returns false if the receive has joined an entry.
+    fn withdraw(&self) -> bool {
+        self.0.lock().withdraw(self.1)
+    }
+}
+
+impl Drop for WithdrawOnDrop<'_> {
+    fn drop(&mut self) {
+        self.withdraw();
+    }
 }
 
 /// Decides whether the proposer writes a call or its caller withdraws it.
@@ -59,6 +80,19 @@ impl Claim {
 /// Whether a command stores new events or messages. The other commands work a backlog off, so they always wait.
 const fn adds_events(command: &Command) -> bool {
     matches!(command.kind, Some(Kind::Append(_) | Kind::AppendTransfer(_) | Kind::SendMessages(_) | Kind::AppendLog(_)))
+}
+
+/// Returns how much of an entry the commands take at most.
+fn encoded_bytes(commands: &[Command]) -> usize {
+    commands.iter().map(|command| command.encoded_len() + 8).sum()
+}
+
+const fn fits_into_entry(bytes: usize, commands: usize) -> bool {
+    bytes <= ENTRY_LIMIT_BYTES - 64 && commands <= ENTRY_LIMIT_COMMANDS
+}
+
+fn stopped(group: GroupId) -> ProposeError {
+    ProposeError::Unknown { group, why: "the group stopped".to_owned() }
 }
 
 /// Counts the puts among `calls`.
@@ -116,6 +150,7 @@ pub(crate) struct ProposerHandle {
     group: Group,
     calls: mpsc::Sender<ProposalCall>,
     waiting: Arc<PendingBytes>,
+    receives: SharedReceives,
     time: Arc<GroupTime>,
 }
 
@@ -130,8 +165,10 @@ impl ProposerHandle {
     ) -> (Self, Proposer) {
         let (send, calls) = mpsc::channel(GROUP_WAITING_LIMIT_CALLS);
         let waiting = Arc::new(PendingBytes { group: AtomicUsize::new(0), node, is_overdue: AtomicBool::new(false) });
-        let handle = Self { group: group.clone(), calls: send, waiting: Arc::clone(&waiting), time: Arc::clone(&time) };
-        (handle, Proposer { id, group, calls, held: None, waiting, time, audit, records: EntryRecords::default() })
+        let handle = Self { group, calls: send, waiting, receives: Arc::default(), time };
+        let Self { group, waiting, receives, time, .. } = handle.clone();
+        let records = EntryRecords::default();
+        (handle, Proposer { id, group, calls, held: None, waiting, receives, time, audit, records })
     }
 
     /// Returns the timestamp that an entry of `term` would get now.
@@ -149,11 +186,15 @@ impl ProposerHandle {
         commands: Vec<Command>,
     ) -> Result<Vec<Reply>, ProposeError> {
         let group = self.group.id();
-        let bytes = commands.iter().map(|command| command.encoded_len() + 8).sum();
-        if bytes > ENTRY_LIMIT_BYTES - 64 || commands.len() > ENTRY_LIMIT_COMMANDS {
+        let bytes = encoded_bytes(&commands);
+        if !fits_into_entry(bytes, commands.len()) {
             return Err(ProposeError::TooLarge { group, bytes, limit_bytes: ENTRY_LIMIT_BYTES });
         }
         self.group.check_commits()?;
+        if let Some(receive) = waiting_receives::of_call(&commands).filter(|_| only_in_term.is_none()) {
+            let wait = Duration::from_millis(RECEIVE_WAIT_LIMIT_MS.min(receive.wait_ms.into()));
+            return self.receive_with_next_message(receive.queue, receive.limit, wait, commands).await;
+        }
         let may_refuse = commands.iter().any(adds_events);
         if may_refuse && self.is_stalled() {
             return Err(self.too_slow());
@@ -178,7 +219,29 @@ impl ProposerHandle {
                 reply.await
             }
         };
-        replies.unwrap_or_else(|_| Err(ProposeError::Unknown { group, why: "the group stopped".to_owned() }))
+        replies.unwrap_or_else(|_| Err(stopped(group)))
+    }
+
+    async fn receive_with_next_message(
+        &self,
+        queue: u64,
+        limit: u32,
+        wait: Duration,
+        commands: Vec<Command>,
+    ) -> Result<Vec<Reply>, ProposeError> {
+        let (replied, mut reply) = oneshot::channel();
+        // It is no write in progress, so it has no pending bytes.
+        let call = ProposalCall { commands, bytes: 0, only_in_term: None, replied, claim: Claim::default() };
+        let ticket = self.receives.lock().add(queue, limit, call);
+        let Some(waiting) = ticket.map(|ticket| WithdrawOnDrop(&self.receives, ticket)) else {
+            return Ok(waiting_receives::no_messages());
+        };
+        let replies = match timeout(wait, &mut reply).await {
+            Ok(replies) => replies,
+            Err(_) if waiting.withdraw() => return Ok(waiting_receives::no_messages()),
+            Err(_) => reply.await,
+        };
+        replies.unwrap_or_else(|_| Err(stopped(self.group.id())))
     }
 
     /// Whether an overdue write is still unfinished. Its callers may already have been told that its outcome is unknown.
@@ -214,6 +277,7 @@ pub(crate) struct Proposer {
     /// A call that did not fit into the previous entry.
     held: Option<ProposalCall>,
     waiting: Arc<PendingBytes>,
+    receives: SharedReceives,
     time: Arc<GroupTime>,
     audit: Arc<dyn EntryAudit>,
     records: EntryRecords,
@@ -285,10 +349,23 @@ impl Proposer {
         batch
     }
 
+    /// Appends the receives that wait for the batch's messages, as far as they fit.
+    fn add_waiting_receives(&self, batch: &mut Vec<ProposalCall>) {
+        let mut bytes: usize = batch.iter().map(|call| call.bytes).sum();
+        let mut count: usize = batch.iter().map(|call| call.commands.len()).sum();
+        let fits = |call: &ProposalCall| {
+            (bytes, count) = (bytes + encoded_bytes(&call.commands), count + call.commands.len());
+            fits_into_entry(bytes, count)
+        };
+        let receives = self.receives.lock().take_for(batch.iter().flat_map(|call| &call.commands), fits);
+        batch.extend(receives);
+    }
+
     async fn submit(&mut self, mut batch: Vec<ProposalCall>) -> Option<PortFuture<'static, AnsweredEntry>> {
         for withdrawn in batch.extract_if(.., |call| !call.claim.take()) {
             self.waiting.release(withdrawn.bytes);
         }
+        self.add_waiting_receives(&mut batch);
         let load = put_load(&batch);
         let only_in_term = batch.first()?.only_in_term;
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();

@@ -32,6 +32,7 @@ mod peers;
 mod repeated_snapshot;
 mod slow_disk;
 mod stop;
+mod waiting_receives;
 
 const GROUP: GroupId = GroupId(1);
 

@@ -229,6 +229,8 @@ pub enum Feature {
     UniqueIdentities,
     /// W3C trace context in payloads.
     TraceContext,
+    /// A receive can wait at a group's leader, and join the entry that stores its message.
+    WaitingReceives,
     /// A webhook with a new id is a new event although the id is not signed, and the setting against that.
     WebhookDeliveryIds,
     /// Sources of inbound webhooks.
@@ -302,6 +304,7 @@ impl Feature {
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
+            Self::WaitingReceives => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -527,6 +527,39 @@ async fn consume(mut subscription: Subscription) -> Outcome<Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_subscriber_that_keeps_up_gets_a_message_from_the_entry_that_stores_it() -> Outcome {
+    let nodes = Nodes::form(&Plan::zones(3)).await?;
+    let leader = nodes.leader(1, &nodes.numbers()).await?;
+    let (producer, consumer) = (nodes.client(leader).await?, nodes.client(leader % 3 + 1).await?);
+    producer.queued("inbox", r#"{"source":["test.queue"]}"#).await?;
+    consumer.drain("inbox").await?;
+    let entries = || -> Outcome<f64> {
+        let is_of_shard = |name: &str| name.starts_with(r#"bascule_raft_append_entries_total{group="shard-"#);
+        Ok(nodes.node(leader)?.metrics()?.iter().filter(|(name, _)| is_of_shard(name)).map(|(_, count)| count).sum())
+    };
+    let mut wire = RawSubscription::start(&consumer, "inbox", 1_000, LONG_S).await?;
+    until("a put and its receive share an entry", WAIT_TIMEOUT, async || {
+        let before = entries()?;
+        let put_ids = put(&producer, 1).await?;
+        let messages = wire.collect(1).await?;
+        let written = entries()? - before;
+        assert_eq!((ids(&messages), messages[0].receive_count), (put_ids, 1));
+        wire.ask(ack(handles(&messages))).await?;
+        wire.settled().await?;
+        Ok((written == 1.0).then_some(()))
+    })
+    .await?;
+
+    // Its next receive is waiting now. The message that it takes must return at once, and uncounted.
+    wire.requests = mpsc::channel(1).0;
+    ensure!(wire.end().await?.is_none(), "the stream failed");
+    let put_ids = put(&producer, 1).await?;
+    let returned = producer.drain_at_least("inbox", 1).await?;
+    assert_eq!((ids(&returned), returned[0].receive_count), (put_ids, 1));
+    nodes.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn two_subscribers_share_a_queue() -> Outcome {
     let (daemon, client) = inbox().await?;
     let another = Client::operator(&daemon).await?;

@@ -70,7 +70,14 @@ fn shard_corpus() -> Vec<Vec<u8>> {
             delay_s: 0,
             frame: Bytes::from_static(&[1; 99]),
         }),
-        shard::Kind::Receive(shard::Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive: None, fifo: None }),
+        shard::Kind::Receive(shard::Receive {
+            queue: 5,
+            limit: 10,
+            visibility_ms: 30_000,
+            redrive: None,
+            fifo: None,
+            wait_ms: 0,
+        }),
         shard::Kind::Settle(shard::Settle {
             settlements: vec![shard::Settlement {
                 receipt: Some(receipt),

@@ -254,7 +254,9 @@ impl Client {
             let group = self.rng.pick(&self.shards);
             let Some(reached) = self.reach() else { continue };
             let began = self.history.tick();
-            let receive = Receive { queue: QUEUE, limit: 3, visibility_ms: 3_000, redrive: None, fifo: None };
+            let waits = self.bug.level() >= Feature::WaitingReceives.level() && self.rng.per_mille(300);
+            let wait_ms = if waits { 250 } else { 0 };
+            let receive = Receive { queue: QUEUE, limit: 3, visibility_ms: 3_000, redrive: None, fifo: None, wait_ms };
             let command = shard::Command { kind: Some(shard::Kind::Receive(receive)) };
             let answer = reached.ask(reached.groups.shard(group, None, vec![command])).await;
             let Some(Ok(replies)) = answer else { continue };

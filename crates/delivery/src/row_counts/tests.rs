@@ -130,7 +130,14 @@ fn only_changed_segments_of_a_queue_are_counted_again() {
     assert_eq!(leader.depth(31_000), (counts, 0));
     leader.run(
         32_000,
-        vec![Kind::Receive(Receive { queue: QUEUE.0, limit: 10, visibility_ms: 5_000, redrive: None, fifo: None })],
+        vec![Kind::Receive(Receive {
+            queue: QUEUE.0,
+            limit: 10,
+            visibility_ms: 5_000,
+            redrive: None,
+            fifo: None,
+            wait_ms: 0,
+        })],
     );
     let (counts, reads) = leader.depth(32_000);
     assert_eq!(counts, [14_990, 5_010, 5_000]);

@@ -48,6 +48,15 @@ pub const SUBSCRIBE_JOINED_LIMIT_ACKS: usize = 10;
 /// Interval at which an idle subscription rechecks its caller, its queue and the group leaders.
 pub const SUBSCRIBE_CHECK_INTERVAL_MS: u64 = 2_000;
 
+/// A subscriber that settles its messages within this time gets new ones from the Raft entry that stores them.
+pub const SUBSCRIBE_KEEP_UP_MS: u64 = 250;
+
+/// How long such a subscriber's receive waits at a group's leader. Its credits cannot be used elsewhere meanwhile.
+pub const SUBSCRIBE_RECEIVE_WAIT_MS: u32 = 250;
+
+/// One waiting receive takes one in this many of a subscription's credits. All of them together take at most half.
+pub const SUBSCRIBE_WAITING_CREDITS_PART: u32 = 8;
+
 /// Initial backoff after a failed poll. It doubles with each failure.
 pub const SUBSCRIBE_PAUSE_FIRST_MS: u64 = 250;
 

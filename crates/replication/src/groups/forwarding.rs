@@ -16,6 +16,7 @@ use bascule_statemachine::shard::reply::Reply as ShardReply;
 use crate::groups::Groups;
 use crate::limits::{LEADER_POLL_MS, LEADER_WAIT_LIMIT_MS, PROPOSE_LIMIT_MS, READ_APPLY_LIMIT_MS};
 use crate::peers::{PeerError, ShardProposal};
+use crate::waiting_receives;
 
 /// A proposal being forwarded to a leader.
 type ProposeCall<'a, T> = PortFuture<'a, Result<Result<T, ProposeError>, PeerError>>;
@@ -55,17 +56,24 @@ impl Groups {
     ) -> Result<Vec<ShardReply>, ProposeError> {
         let shard = self.shard_of(group)?;
         self.check_feature_level(group, commands.needs_level()).await?;
-        match self.live_leader(group, &shard.group, &shard.heard) {
+        let waits = waiting_receives::of_call(&commands).is_some();
+        let replies = match self.live_leader(group, &shard.group, &shard.heard) {
             // Commands tied to a term are never forwarded.
             Some(leader) if leader != self.node && only_in_term.is_none() => {
                 let proposal = ShardProposal { group, only_in_term, commands, account };
-                self.send(leader, group, self.peers.propose_shard(leader, proposal)).await
+                let call = self.peers.propose_shard(leader, proposal);
+                // The late answer to a waiting receive does not make its leader unresponsive.
+                if waits { Self::send_once(leader, group, call).await } else { self.send(leader, group, call).await }
             }
-            Some(_) => {
-                self.check_not_paused(group)?;
-                shard.handle.propose(only_in_term, commands).await
-            }
+            Some(_) => match self.check_not_paused(group) {
+                Ok(()) => shard.handle.propose(only_in_term, commands).await,
+                Err(error) => Err(error),
+            },
             None => Err(ProposeError::NotLeading { group, leader: None }),
+        };
+        match replies {
+            Err(error) if waits && error.nothing_written() => Ok(waiting_receives::no_messages()),
+            replies => replies,
         }
     }
 

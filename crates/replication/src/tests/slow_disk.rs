@@ -61,7 +61,7 @@ impl EntryAudit for Unused {
     }
 }
 
-async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
+pub(super) async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
     let (store, tables) = (LogStore::new(Arc::clone(log) as _, GROUP), Arc::new(MemoryTables::default()));
     let shard = Box::new(ShardMachine::new(GROUP, Arc::new(Unused)));
     let machine =

@@ -24,6 +24,8 @@ pub(super) enum CallKind {
     NodeQuery,
     /// A wait for a queue's next message. These have a connection of their own.
     Wait,
+    /// A receive that waits for it. These use the same connection.
+    WaitingReceive,
 }
 
 pub(super) struct CallSlots {
@@ -33,6 +35,7 @@ pub(super) struct CallSlots {
     leader_queries: Semaphore,
     node_queries: Semaphore,
     waits: Semaphore,
+    waiting_receives: Semaphore,
 }
 
 impl CallSlots {
@@ -43,7 +46,8 @@ impl CallSlots {
             hints: Semaphore::new(LINK_LIMIT_QUERIES),
             leader_queries: Semaphore::new(LINK_LIMIT_QUERIES),
             node_queries: Semaphore::new(LINK_LIMIT_QUERIES),
-            waits: Semaphore::new(CONNECTION_LIMIT_STREAMS as usize),
+            waits: Semaphore::new(CONNECTION_LIMIT_STREAMS as usize - LINK_LIMIT_CALLS),
+            waiting_receives: Semaphore::new(LINK_LIMIT_CALLS),
         }
     }
 
@@ -60,6 +64,7 @@ impl CallSlots {
             CallKind::Cluster => self.cluster.try_acquire().ok(),
             CallKind::NodeQuery => self.node_queries.try_acquire().ok(),
             CallKind::Wait => self.waits.try_acquire().ok(),
+            CallKind::WaitingReceive => self.waiting_receives.try_acquire().ok(),
         };
         permit.map(Either::Left)
     }

@@ -34,6 +34,7 @@ use crate::transport::link::{LinkContext, PeerLink};
 use crate::transport::outcome;
 use crate::transport::server::{END, is_end};
 use crate::transport::wire::PeerChannel;
+use crate::waiting_receives;
 
 /// Looks up peer addresses.
 pub trait PeerDirectory: Send + Sync + 'static {
@@ -132,7 +133,8 @@ impl PeerConnections {
             let why = format!("the request is {size} bytes; the limit is {MESSAGE_LIMIT_BYTES}");
             return Err(PeerError::Refused { peer, why });
         }
-        let link = self.link(peer, if kind == CallKind::Wait { LinkPurpose::Waits } else { LinkPurpose::Calls })?;
+        let waits = matches!(kind, CallKind::Wait | CallKind::WaitingReceive);
+        let link = self.link(peer, if waits { LinkPurpose::Waits } else { LinkPurpose::Calls })?;
         let Some(_open) = link.calls.take(kind).await else {
             return Err(PeerError::Unreachable { peer, why: "too many concurrent requests to this peer".to_owned() });
         };
@@ -246,7 +248,8 @@ impl Peers for PeerConnections {
     }
 
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
-        let kind = CallKind::Proposal(proposal.account);
+        let waits = waiting_receives::of_call(&proposal.commands).is_some();
+        let kind = if waits { CallKind::WaitingReceive } else { CallKind::Proposal(proposal.account) };
         Box::pin(peer_codec::send_commands(proposal, move |request| {
             self.unary_call(peer, kind, request, |wire, request| async move { wire.backbone().propose(request).await })
         }))

@@ -36,7 +36,7 @@ pub const REMOVED_AGE_LIMIT_MS: u64 = 2_000;
 pub const REMOVED_LIMIT_STREAMS: u32 = 16;
 /// Maximum concurrent calls per connection: two append streams per group, plus many unary calls.
 pub const CONNECTION_LIMIT_STREAMS: u32 = 2_048;
-/// Maximum concurrent proposals to one peer, and likewise votes and heartbeats.
+/// Maximum concurrent proposals to one peer, and likewise waiting receives, and votes and heartbeats.
 pub const LINK_LIMIT_CALLS: usize = 512;
 /// Maximum concurrent queries of each kind to one peer.
 pub const LINK_LIMIT_QUERIES: usize = 168;

@@ -175,7 +175,8 @@ pub struct Append {
     /// If set, each event gets its own result, and `token` is not allowed. Since feature level 3.
     #[prost(message, optional, tag = "51")]
     pub guards: Option<Guards>,
-    /// Whether an event may get its entry in the index by id only once it gets a reference. Since feature level 4.
+    /// Whether an event may get its entry in the index by id only once it gets a reference, and whether larger events go
+    /// into pages. Since feature level 4.
     #[prost(bool, tag = "52")]
     pub defers_index: bool,
 }

@@ -55,7 +55,9 @@ levels! {
         fifo: Ordering,
     };
     struct DeadLetterRow: Base { message, target };
-    struct Receive: Base { queue, limit, visibility_ms, redrive, fifo: Ordering } and receive_level;
+    struct Receive: Base {
+        queue, limit, visibility_ms, redrive, fifo: Ordering, wait_ms: WaitingReceives,
+    } and receive_level;
     struct Redrive: Base { queue, after, source, keeps_count: QueueAttributes };
     struct Receipt: Base { queue, sequence, target, received };
     struct Settlement: Base { receipt, visible_in_ms, unseen, accepts_older: OlderReceipts };

@@ -18,7 +18,6 @@ use crate::codec::shard::{
     SizeRow, Stamp, TombstoneRow, stamp_hash,
 };
 use crate::key::{Key, Range};
-use crate::limits::{OUTCOME_KEPT_MS, OUTCOME_SWEEP_LIMIT_ROWS, OUTCOMES_LIMIT_ROWS};
 use crate::overlay::Overlay;
 use crate::ports::tables::Read;
 use crate::shard::bodies::OwnerPages;
@@ -28,7 +27,7 @@ use crate::shard::messages::{MessagePages, VisiblePages};
 use crate::shard::new_events::NewEvents;
 use crate::shard::references::{self, RefPages};
 use crate::shard::reply::Effect;
-use crate::shard::{Error, event_rows, read, rows, usage, with_pages};
+use crate::shard::{Error, event_rows, outcome_rows, read, rows, usage, with_pages};
 use crate::table_ids::Table;
 
 /// The stored status of a delivery.
@@ -134,9 +133,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
 
     /// Writes the cached rows and returns the effects.
     pub(super) fn close(mut self) -> Result<Vec<Effect>, Error> {
-        if self.sweeps && self.meta.outcomes > 0 {
-            self.sweep()?;
-        }
+        outcome_rows::sweep(&mut self)?;
         usage::write(&mut self)?;
         self.event_pages.write(self.overlay);
         self.ref_pages.write(self.overlay);
@@ -358,14 +355,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             FinalStatus::Unspecified => return Err(Error::NewerBuild),
         }
         self.facts.ended(sequence, target, end);
-        // Nothing reads these rows. They are written only while older builds may be replicas, whose rows must be equal.
-        let has_rows_of_level_3 = self.meta.usage.is_some() || self.meta.bodies > 0;
-        if end.terminal() != FinalStatus::Delivered && !has_rows_of_level_3 {
-            self.put(rows::outcome(sequence, target), end);
-            // INVARIANT SH-6: by SH-1 this row is new, so the count grows by one.
-            self.meta.outcomes += 1;
-            self.sweeps = true;
-        }
+        outcome_rows::add(self, sequence, target, end);
         Ok(())
     }
 
@@ -433,22 +423,6 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             self.done.insert(sequence, FinishedTargets { targets: row.done.into(), changed: false });
         }
         Ok(self.done.entry(sequence).or_insert(FinishedTargets { targets: SmallVec::new(), changed: false }))
-    }
-
-    /// Deletes outcome rows over the limit, and some expired ones. Rows are ordered by event, so an expired row can
-    /// stay behind a newer outcome for a while. The limit still holds.
-    fn sweep(&mut self) -> Result<(), Error> {
-        let over = self.meta.outcomes.saturating_sub(OUTCOMES_LIMIT_ROWS);
-        let over = usize::try_from(over).unwrap_or(usize::MAX);
-        let first = self.scan(&Range::all(Table::Outcomes, []), over.max(OUTCOME_SWEEP_LIMIT_ROWS))?;
-        for (position, (key, bytes)) in first.into_iter().enumerate() {
-            let row: OutcomeRow = codec::decode(&bytes)?;
-            if position < over || row.at_ms.saturating_add(OUTCOME_KEPT_MS) <= self.meta.time_ms {
-                self.delete(key);
-                self.meta.outcomes -= 1;
-            }
-        }
-        Ok(())
     }
 }
 

@@ -21,7 +21,9 @@ use crate::shard::{Error, bodies, event_index, rows};
 use crate::table_ids::Table;
 
 /// The largest new row that goes into a page. Each change writes the whole page again. All replicas must agree on it.
-const PAGED_ROW_BYTES: usize = 1_024;
+const PAGED_ROW_BYTES: usize = 2_048;
+/// The same for a command below feature level 4.
+const EARLIER_PAGED_ROW_BYTES: usize = 1_024;
 
 pub(super) type EventPages = OpenPages<1, Bytes>;
 
@@ -38,7 +40,8 @@ pub(super) fn insert(
         None => Cow::Borrowed(event),
     };
     let mut rest = EventRow { accepted_ms: ctx.meta.time_ms, owners, body, ..EventRow::default() };
-    let is_paged = is_sized(&event.frame) && encoded_len(&stored, &rest) <= PAGED_ROW_BYTES;
+    let limit_bytes = if ctx.defers_index { PAGED_ROW_BYTES } else { EARLIER_PAGED_ROW_BYTES };
+    let is_paged = is_sized(&event.frame) && encoded_len(&stored, &rest) <= limit_bytes;
     rest.is_index_deferred = is_paged && event_index::may_defer(ctx, sequence, owners);
     if is_paged {
         ctx.event_pages.set(ctx.overlay, [sequence], Some(encode(&stored, &rest)))?;

@@ -88,7 +88,7 @@ pub(crate) mod tests {
                 delay_s: 0,
                 frame: Bytes::from_static(&[1; 9]),
             }),
-            Kind::Receive(Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive, fifo: None }),
+            Kind::Receive(Receive { queue: 5, limit: 10, visibility_ms: 30_000, redrive, fifo: None, wait_ms: 0 }),
             Kind::Settle(Settle { settlements }),
             Kind::Tombstone(Tombstone { uid: 5 }),
             Kind::Expire(Expire { uid: 5, kept_ms: 0, items: vec![Item { sequence: 1, target: 12 }] }),

@@ -28,6 +28,7 @@ mod lanes;
 pub mod messages;
 pub mod new_events;
 mod ordered;
+mod outcome_rows;
 mod pages;
 pub mod payload_rows;
 pub mod put_attempts;

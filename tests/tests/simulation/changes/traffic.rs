@@ -86,8 +86,14 @@ impl Client {
         let propose = async |kind| {
             reached.ask(reached.groups.shard(group, None, vec![Command { kind: Some(kind) }])).await?.ok()?.pop()
         };
-        let receive =
-            Receive { queue: queue.0, limit: 10, visibility_ms: 2_000, redrive: None, fifo: Some(Box::default()) };
+        let receive = Receive {
+            queue: queue.0,
+            limit: 10,
+            visibility_ms: 2_000,
+            redrive: None,
+            fifo: Some(Box::default()),
+            wait_ms: 0,
+        };
         let Reply::Received(messages) = propose(Kind::Receive(receive)).await? else { return None };
         let note = |event: [u8; 16], step| {
             self.history.line(&format!("{name}: {} {step:?}", hex::encode(event)));

@@ -267,6 +267,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             ),
         ],
     ),
+    (Feature::WaitingReceives, NOT_VISIBLE),
     (
         Feature::WebhookDeliveryIds,
         &[behavior(

@@ -81,7 +81,7 @@ impl Handlers {
                 attempt.map(|id| self.services.put.receive_token(&view, &queue, (permit.caller_account(), &id)));
             Box::new(FifoReceive { heads_only: false, attempt })
         });
-        let asked = Receive { queue: uid.0, limit, visibility_ms, redrive: None, fifo };
+        let asked = Receive { queue: uid.0, limit, visibility_ms, redrive: None, fifo, wait_ms: 0 };
         let mut messages = self.receive_now(&permit, &view, &asked).await?;
         let mut retired = Box::pin(permit.draining());
         let poll = self.state.long_polls.join(uid);

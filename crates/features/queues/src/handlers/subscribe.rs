@@ -3,12 +3,14 @@
 //!
 //! In: an opened stream of requests.
 //! Out: messages, each consuming one credit; results for receipt handles; stream state changes.
-//! Never: buffering more than one receive, or busy polling. The stream runs only when the connection
+//! Never: buffering more messages than the client has credits for, or busy polling. The stream runs only when the connection
 //! can send. If the client disconnects, its messages reappear after the visibility timeout.
 
 mod flow;
+mod progress;
 mod requests;
 mod settle;
+mod waiting;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,7 +36,7 @@ use bascule_model::ambient::TaskKind;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_permissions::operation::Operation;
-use bascule_statemachine::level::RECEIVE_LIMITS;
+use bascule_statemachine::level::{Feature, RECEIVE_LIMITS};
 use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
 use bascule_statemachine::ports::query::LeaderQueryError;
 use bascule_statemachine::shard::reply::LeasedMessage;
@@ -43,9 +45,13 @@ use bascule_view::View;
 use crate::Handlers;
 use crate::handlers;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
+use crate::handlers::subscribe::progress::Progress;
 use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
+use crate::handlers::subscribe::waiting::{Ended, WaitingReceives};
 use crate::handlers::watches::Watch;
-use crate::limits::{SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_START_LIMIT_MS};
+use crate::limits::{
+    SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_RECEIVE_WAIT_MS, SUBSCRIBE_START_LIMIT_MS,
+};
 
 /// Returns the response stream of one subscription.
 pub(super) fn responses(
@@ -83,6 +89,8 @@ struct Subscription {
     name: String,
     visibility_ms: u64,
     flow: FlowControl,
+    progress: Progress,
+    waiting: WaitingReceives,
     /// Kept from one wait for the queue to the next.
     watch: Option<Watch>,
     /// The groups that had messages at the last query and have not been asked since.
@@ -146,6 +154,8 @@ impl Subscription {
             name: queue.name,
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: FlowControl::new(credits),
+            progress: Progress::default(),
+            waiting: WaitingReceives::default(),
             watch: None,
             unasked_groups: VecDeque::new(),
             next_groups: None,
@@ -170,10 +180,16 @@ impl Subscription {
                 }
                 return Ok(Some(event));
             }
-            if let Some(settling) = self.settling.take() {
-                let responses =
-                    settling.await.map_err(|_| errors::internal("the request's task ended unexpectedly"))?;
-                self.events.extend(responses?.into_iter().map(Event::Settled));
+            if let Some(settling) = &mut self.settling {
+                tokio::select! {
+                    biased;
+                    responses = settling => {
+                        self.settling = None;
+                        let responses = responses.map_err(|_| errors::internal("the request's task ended unexpectedly"))?;
+                        self.events.extend(responses?.into_iter().map(Event::Settled));
+                    }
+                    Some(ended) = self.waiting.ended(), if self.end.is_none() => self.receive_ended(ended).await?,
+                }
                 continue;
             }
             if let Some(refusal) = self.end.take() {
@@ -206,6 +222,10 @@ impl Subscription {
             Some(None) => return Ok(false),
             None => {}
         }
+        if let Some(ended) = self.waiting.ended().now_or_never().flatten() {
+            return self.receive_ended(ended).await.map(|()| true);
+        }
+        self.start_waiting_receives(&view);
         match self.flow.next(self.service.services.clock.boot()) {
             FlowAction::Poll { limit } => self.poll_queue(&view, limit).await,
             FlowAction::Report(state) => self.report_state(state),
@@ -230,8 +250,8 @@ impl Subscription {
         self.finish(State::QueueGone, errors::fault(Fault::not_found(Noun::Queue, self.name.as_str())));
     }
 
-    /// Waits up to `ms` for a request, a view change, shutdown or, if `for_queue` is set, a visible message. Returns
-    /// `false` if the client closed its side.
+    /// Waits up to `ms` for a request, a view change, shutdown, the end of a waiting receive or, if `for_queue` is set, a
+    /// visible message. Returns `false` if the client closed its side.
     async fn wait(&mut self, ms: u64, for_queue: bool) -> Result<bool, Refusal> {
         (self.unasked_groups, self.next_groups) = (VecDeque::new(), None);
         if !self.flow.has_found_messages() {
@@ -243,6 +263,7 @@ impl Subscription {
         self.watch = for_queue.then(|| self.watch.take().unwrap_or_else(start));
         let request = tokio::select! {
             request = opened.next(requests::later) => Some(request?),
+            Some(ended) = self.waiting.ended() => return self.receive_ended(ended).await.map(|()| true),
             Some(groups) = OptionFuture::from(self.watch.as_mut()) => {
                 // The next poll need not ask the leaders first. The one after it does, so no group is left out.
                 (self.watch, self.unasked_groups, self.expects_message) = (None, groups.into(), true);
@@ -283,6 +304,8 @@ impl Subscription {
             }
         };
         let (audit, view) = (self.opened.begin(operation)?, self.service.services.view_store.current());
+        let count = u32::try_from(requests.iter().map(Vec::len).sum::<usize>()).unwrap_or(u32::MAX);
+        self.progress.settled(count, self.service.services.clock.boot());
         let is_last = self.deferred.is_none() && requests.len() < SUBSCRIBE_JOINED_LIMIT_ACKS;
         self.settling =
             Some(self.spawn(settle::apply(self.service.clone(), audit, self.queue, requests, visible_in_ms)));
@@ -341,6 +364,52 @@ impl Subscription {
         self.service.state.group_turns.order(self.queue, groups).into()
     }
 
+    fn receive_command(&self, view: &View, limit: u32) -> Receive {
+        let redrive = handlers::redrive(&self.service.services, view, self.queue);
+        // Clients buffer messages and handle them side by side, so they get one of each group at a time.
+        let is_fifo = view.queue_by_uid(self.queue).is_some_and(|queue| queue.is_fifo());
+        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
+        Receive { queue: self.queue.0, limit, visibility_ms: self.visibility_ms, redrive, fifo, wait_ms: 0 }
+    }
+
+    fn start_waiting_receives(&mut self, view: &View) {
+        let may_wait = self.waiting.has_wanted()
+            && view.has(Feature::WaitingReceives)
+            && !self.service.stack.is_draining()
+            && self.progress.keeps_up(self.service.services.clock.boot(), self.visibility_ms)
+            && queues::check_key(view, self.queue).is_ok();
+        while may_wait && let Some(group) = self.waiting.take_wanted() {
+            let Some(limit) = self.flow.reserve(receive_limit(view)) else { continue };
+            // The next poll reports a refusal.
+            let Ok(audit) = self.opened.begin(Operation::ReceiveMessage) else { return self.flow.release(limit) };
+            let receive = Receive { wait_ms: SUBSCRIBE_RECEIVE_WAIT_MS, ..self.receive_command(view, limit) };
+            self.waiting.start(&self.service, audit, group, receive);
+        }
+    }
+
+    /// Sends the messages of a waiting receive, and starts the next. If the caller has lost its right meanwhile, they
+    /// return to the queue.
+    async fn receive_ended(&mut self, ended: Ended) -> Result<(), Refusal> {
+        self.opened.recheck()?;
+        self.flow.release(ended.limit);
+        let (group, received) = (ended.group, ended.into_messages());
+        if received.is_empty() {
+            return Ok(());
+        }
+        self.expects_message = false;
+        let view = self.service.services.view_store.current();
+        let (count, failure) = self.send_messages(&view, group, received).await;
+        if count > 0 {
+            self.flow.record_waited(count);
+            self.waiting.want(group);
+        }
+        match failure {
+            Some(failure) => self.flow.record_poll(failure, self.service.services.clock.boot()),
+            None => self.start_waiting_receives(&view),
+        }
+        Ok(())
+    }
+
     /// Polls the groups that may have messages until one returns some.
     async fn poll_queue(&mut self, view: &View, limit: u32) {
         if let Err(refusal) = queues::check_key(view, self.queue) {
@@ -356,13 +425,7 @@ impl Subscription {
             // If these groups are empty by now, others may have messages, so the next poll follows at once.
             PollResult::Messages(0)
         };
-        let redrive =
-            if groups.is_empty() { None } else { handlers::redrive(&self.service.services, view, self.queue) };
         let limit = limit.min(receive_limit(view));
-        // Clients buffer messages and handle them side by side, so they get one of each group at a time.
-        let is_fifo = view.queue_by_uid(self.queue).is_some_and(|queue| queue.is_fifo());
-        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
-        let asked = Receive { queue: self.queue.0, limit, visibility_ms: self.visibility_ms, redrive, fifo };
         while let Some(group) = groups.pop_front() {
             let audit = match self.opened.begin(Operation::ReceiveMessage) {
                 Ok(audit) => audit,
@@ -371,7 +434,7 @@ impl Subscription {
                     break;
                 }
             };
-            let asking = self.service.services.leaders.receive(group, asked.clone());
+            let asking = self.service.services.leaders.receive(group, self.receive_command(view, limit));
             let received = audit.scope(asking).await;
             match &received {
                 Ok(_) => audit.succeed(None),
@@ -384,11 +447,20 @@ impl Subscription {
                     // After a full receive, this group probably has more, and it may be cheaper than the others.
                     if received.len() < limit as usize {
                         self.unasked_groups = groups;
+                        self.waiting.want(group);
                     } else if limit > RECEIVE_LIMIT_MESSAGES {
                         // The leaders answer while this many messages are decrypted and sent.
                         self.next_groups = Some(self.query_groups());
                     }
-                    return self.send_messages(view, group, received).await;
+                    let (count, failure) = self.send_messages(view, group, received).await;
+                    let now = self.service.services.clock.boot();
+                    if count > 0 {
+                        self.flow.record_poll(PollResult::Messages(count), now);
+                    }
+                    if let Some(polled) = failure.or((count == 0).then_some(PollResult::NothingYet)) {
+                        self.flow.record_poll(polled, now);
+                    }
+                    return;
                 }
                 Err(LeaderQueryError::NoQueue) => return self.gone(),
                 Err(error) => {
@@ -414,24 +486,25 @@ impl Subscription {
         }
     }
 
-    /// Decrypts received messages for the next responses. Permanently unreadable messages are skipped.
-    async fn send_messages(&mut self, view: &View, group: GroupId, received: Vec<LeasedMessage>) {
+    /// Decrypts received messages for the next responses. Permanently unreadable messages are skipped. Returns how many
+    /// it sends, and the failure if others had to return to the queue.
+    async fn send_messages(
+        &mut self,
+        view: &View,
+        group: GroupId,
+        received: Vec<LeasedMessage>,
+    ) -> (u32, Option<PollResult>) {
         let (messages, failure) = self.service.decrypt_messages(self.opened.permit(), view, group, received).await;
-        let polled = failure.map_or(PollResult::NothingYet, |refusal| self.failed(refusal));
-        let now = self.service.services.clock.boot();
-        if !messages.is_empty() {
-            let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
-            let mut rest = messages.into_iter();
-            while rest.len() > 0 {
-                let messages = rest.by_ref().take(RECEIVE_LIMIT_MESSAGES as usize).collect();
-                self.events.push_back(Event::Messages(SubscribeMessages { messages }));
-            }
-            self.flow.record_poll(PollResult::Messages(count), now);
-            if polled == PollResult::NothingYet {
-                return;
-            }
+        let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
+        if count > 0 {
+            self.progress.sent(count, self.service.services.clock.boot());
         }
-        self.flow.record_poll(polled, now);
+        let mut rest = messages.into_iter();
+        while rest.len() > 0 {
+            let messages = rest.by_ref().take(RECEIVE_LIMIT_MESSAGES as usize).collect();
+            self.events.push_back(Event::Messages(SubscribeMessages { messages }));
+        }
+        (count, failure.map(|refusal| self.failed(refusal)))
     }
 }
 

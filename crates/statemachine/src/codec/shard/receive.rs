@@ -2,7 +2,7 @@
 
 use prost::Message;
 
-use super::FifoReceive;
+use super::{Command, Event, FifoReceive, Kind};
 
 /// Hands out visible messages.
 #[derive(Clone, PartialEq, Message)]
@@ -22,6 +22,36 @@ pub struct Receive {
     /// Set for a FIFO queue. Since feature level 3.
     #[prost(message, optional, boxed, tag = "5")]
     pub fifo: Option<Box<FifoReceive>>,
+    /// If not zero, the leader holds the command back until an entry stores a message for the queue, and adds it to that
+    /// entry. After this time, it answers with no messages and writes nothing. Since feature level 4.
+    #[prost(uint32, tag = "6")]
+    pub wait_ms: u32,
+}
+
+impl Command {
+    /// Returns the command if it is a receive with [`Receive::wait_ms`].
+    #[must_use]
+    pub const fn waiting_receive(&self) -> Option<&Receive> {
+        match &self.kind {
+            Some(Kind::Receive(receive)) if receive.wait_ms > 0 => Some(receive),
+            _ => None,
+        }
+    }
+
+    /// Returns the queue of each new message that is expected to be visible right after this command.
+    pub fn queues_of_visible_messages(&self) -> impl Iterator<Item = u64> {
+        let (events, queue, count): (&[Event], _, _) = match &self.kind {
+            Some(Kind::Append(append)) => (&append.events, 0, 0),
+            Some(Kind::AppendTransfer(transfer)) => (&transfer.events, 0, 0),
+            Some(Kind::Enqueue(enqueue)) => (&[], enqueue.queue, usize::from(enqueue.delay_s == 0)),
+            Some(Kind::SendMessages(send)) => {
+                (&[], send.queue, send.messages.iter().filter(|message| message.delay_s == 0).count())
+            }
+            _ => (&[], 0, 0),
+        };
+        let direct = events.iter().flat_map(|event| &event.stamp).flat_map(|stamp| &stamp.direct);
+        direct.map(|direct| direct.queue).chain(std::iter::repeat_n(queue, count))
+    }
 }
 
 /// A queue's redrive policy.

@@ -42,7 +42,7 @@ fn step(rows: &mut InMemory, time_ms: u64, kind: Kind) -> Reply {
 }
 
 fn receive(queue: u64) -> Kind {
-    Kind::Receive(Receive { queue, limit: 10, visibility_ms: 1, redrive: None, fifo: None })
+    Kind::Receive(Receive { queue, limit: 10, visibility_ms: 1, redrive: None, fifo: None, wait_ms: 0 })
 }
 
 /// Receives and deletes up to ten messages.

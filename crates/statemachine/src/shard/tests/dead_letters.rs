@@ -73,7 +73,8 @@ fn from_level_3_a_bus_keeps_every_dead_letter_until_it_expires() {
 #[test]
 fn a_dead_letter_leaves_its_queue_once_and_not_while_a_consumer_holds_it() {
     let mut rows = with_events(1);
-    let receive = Kind::Receive(Receive { queue: QUEUE, limit: 1, visibility_ms: 10, redrive: None, fifo: None });
+    let receive =
+        Kind::Receive(Receive { queue: QUEUE, limit: 1, visibility_ms: 10, redrive: None, fifo: None, wait_ms: 0 });
     run(&mut rows, 1, [letter(1, QUEUE, false), receive]);
     let redeliver =
         Redeliver { sequence: 1, target: TARGET, queue: QUEUE, event: Some(event()), ..Redeliver::default() };

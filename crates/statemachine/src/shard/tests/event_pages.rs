@@ -11,7 +11,8 @@ use bascule_model::uid::{Sequence, Uid};
 use super::{append, entry, event, run, sized_frame};
 use crate::codec::frame::counted_bytes;
 use crate::codec::shard::{
-    Attach, Checkpoint, CountUsage, DeadLetter, Detach, DetachReason, Event, FinalStatus, Kind, Outcome, ParkedDelivery,
+    Append, Attach, Checkpoint, CountUsage, DeadLetter, Detach, DetachReason, Event, FinalStatus, Kind, Outcome,
+    ParkedDelivery,
 };
 use crate::key::{Key, Range};
 use crate::overlay::InMemory;
@@ -78,6 +79,32 @@ fn a_backlog_takes_few_rows_and_leaves_none() {
         }
         assert_eq!(read::counts(&rows, Uid(11)).unwrap().delivered, 127);
     }
+}
+
+fn append_at_level_4(frame: Frame, count: usize) -> Kind {
+    Kind::Append(Append { events: vec![order(frame); count], defers_index: true, ..Append::default() })
+}
+
+#[test]
+fn from_level_4_events_above_1_kib_share_pages_and_need_no_index() {
+    let mut rows = InMemory::default();
+    run(&mut rows, 1, &entry(1, [append_at_level_4(Frame::Large, 63)]));
+    assert_eq!(stored(&rows), [0, 2, 0, 0]);
+    assert!(rows.rows().all(|(key, _)| key.table != Table::EventIds));
+}
+
+#[test]
+fn a_failing_event_keeps_no_other_event_stored() {
+    let bytes = |rows: &InMemory| rows.rows().map(|(_, row)| row.len()).sum::<usize>();
+    let mut rows = InMemory::default();
+    run(&mut rows, 1, &entry(1, [append_at_level_4(Frame::Large, 100), detach(11, 40..41, 1, false)]));
+    for round in 1..=20 {
+        let delivered = (100 * round - 99..=100 * round).filter(|sequence| *sequence != 40);
+        run(&mut rows, 1, &entry(round, [checkpoint(100 * round + 1, 11, delivered)]));
+        assert!(bytes(&rows) < 3 * order(Frame::Large).frame.len() / 2, "{} bytes in round {round}", bytes(&rows));
+        run(&mut rows, 1, &entry(round, [append_at_level_4(Frame::Large, 100)]));
+    }
+    assert!(read::event(&rows, Sequence(40)).unwrap().is_some());
 }
 
 /// Counts the keys that scans step over because they were deleted since `earlier`, as on disk before a compaction.

@@ -202,7 +202,14 @@ fn resolve_queue(naive: &mut Naive, op: &Op) -> (Kind, String) {
             let handed = naive.receive(*queue, *limit as usize, *visibility_ms, redrive);
             let redrive =
                 redrive.map(|(queue, after)| Redrive { queue, after, source: "arn".to_owned(), keeps_count: true });
-            let receive = Receive { queue: *queue, limit: *limit, visibility_ms: *visibility_ms, redrive, fifo: None };
+            let receive = Receive {
+                queue: *queue,
+                limit: *limit,
+                visibility_ms: *visibility_ms,
+                redrive,
+                fifo: None,
+                wait_ms: 0,
+            };
             let gone = naive.tombstoned.contains(queue);
             (Kind::Receive(receive), if gone { "NoQueue".to_owned() } else { format!("{handed:?}") })
         }

@@ -15,7 +15,7 @@ fn apply(rows: &mut InMemory, kind: Kind) -> Reply {
 }
 
 fn receive(rows: &mut InMemory, queue: u64, redrive: Option<Redrive>) -> Vec<LeasedMessage> {
-    match apply(rows, Kind::Receive(Receive { queue, limit: 10, visibility_ms: 0, redrive, fifo: None })) {
+    match apply(rows, Kind::Receive(Receive { queue, limit: 10, visibility_ms: 0, redrive, fifo: None, wait_ms: 0 })) {
         Reply::Received(received) => received,
         other => panic!("{other:?}"),
     }

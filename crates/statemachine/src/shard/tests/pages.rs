@@ -36,7 +36,7 @@ fn order(number: u64, direct: &[(u64, u64)], is_paged: bool) -> Event {
 }
 
 fn receive(queue: u64, limit: u32, visibility_ms: u64, redrive: Option<Redrive>) -> Kind {
-    Kind::Receive(Receive { queue, limit, visibility_ms, redrive, fifo: None })
+    Kind::Receive(Receive { queue, limit, visibility_ms, redrive, fifo: None, wait_ms: 0 })
 }
 
 fn without_frame(mut message: StoredMessage) -> StoredMessage {

@@ -5,7 +5,7 @@ use bascule_model::time::BootMillis;
 
 use crate::limits::{
     RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_PAUSE_FIRST_MS,
-    SUBSCRIBE_PAUSE_LIMIT_MS,
+    SUBSCRIBE_PAUSE_LIMIT_MS, SUBSCRIBE_WAITING_CREDITS_PART,
 };
 
 /// The subscription's next action.
@@ -45,6 +45,8 @@ pub(super) struct OverCredit {
 #[derive(Debug)]
 pub(super) struct FlowControl {
     credits: u32,
+    /// The part of the credits that waiting receives may use.
+    reserved: u32,
     reported: State,
     last: PollResult,
     failures: u32,
@@ -56,6 +58,7 @@ impl FlowControl {
     pub(super) const fn new(credits: u32) -> Self {
         Self {
             credits,
+            reserved: 0,
             reported: State::Unspecified,
             last: PollResult::Messages(0),
             failures: 0,
@@ -76,13 +79,38 @@ impl FlowControl {
         Ok(())
     }
 
+    const fn free(&self) -> u32 {
+        self.credits.saturating_sub(self.reserved)
+    }
+
+    /// Sets credits aside for a waiting receive. Half stay free for polls, so a backlog in another group keeps moving.
+    pub(super) fn reserve(&mut self, most: u32) -> Option<u32> {
+        let limit = (self.credits / SUBSCRIBE_WAITING_CREDITS_PART).clamp(1, most.max(1));
+        let is_allowed = self.reserved + limit <= self.credits / 2 && !matches!(self.last, PollResult::Failed(_));
+        is_allowed.then(|| self.reserved += limit).map(|()| limit)
+    }
+
+    /// Frees the credits of a waiting receive that has ended.
+    pub(super) const fn release(&mut self, limit: u32) {
+        self.reserved = self.reserved.saturating_sub(limit);
+    }
+
+    /// Records that a waiting receive got `count` messages. That says nothing about the visible ones.
+    pub(super) fn record_waited(&mut self, count: u32) {
+        self.credits = self.credits.saturating_sub(count);
+        self.reported = State::Active;
+        if self.last == PollResult::NothingYet {
+            self.last = PollResult::Nothing;
+        }
+    }
+
     /// Records the result of a poll.
     pub(super) fn record_poll(&mut self, polled: PollResult, now: BootMillis) {
         self.last = polled;
         let pause_ms = match polled {
             PollResult::Messages(count) => {
                 // A poll never requests more messages than there are credits.
-                debug_assert!(count <= self.credits, "{count} messages for {} credits", self.credits);
+                debug_assert!(count <= self.free(), "{count} messages for {} credits", self.free());
                 self.credits = self.credits.saturating_sub(count);
                 // Sending messages implies that the stream is active.
                 self.reported = State::Active;
@@ -115,7 +143,7 @@ impl FlowControl {
     /// timeout. After a longer pause, a poll could overtake the acks of messages that have become visible again.
     pub(super) fn credits_if_busy(&self, now: BootMillis, visibility_ms: u64) -> Option<u32> {
         let is_busy = self.has_found_messages() && now.since(self.paused_until) < visibility_ms / 10;
-        Some(self.credits).filter(|credits| is_busy && *credits > 0)
+        Some(self.free()).filter(|credits| is_busy && *credits > 0)
     }
 
     /// Returns the next action.
@@ -127,13 +155,15 @@ impl FlowControl {
         let left_ms = self.paused_until.since(now);
         let (state, wait) = match self.last {
             _ if self.credits == 0 => (State::WaitingForCredit, FlowAction::Pause { ms: SUBSCRIBE_CHECK_INTERVAL_MS }),
+            // The client owes no credits. A waiting receive soon frees or uses them.
+            _ if self.free() == 0 => return FlowAction::Pause { ms: SUBSCRIBE_CHECK_INTERVAL_MS },
             PollResult::Failed(state) if left_ms > 0 => (state, FlowAction::Pause { ms: left_ms }),
             PollResult::NothingYet if left_ms > 0 => (State::WaitingForMessages, FlowAction::Pause { ms: left_ms }),
             PollResult::Nothing | PollResult::NothingYet => {
                 (State::WaitingForMessages, FlowAction::Wait { ms: SUBSCRIBE_CHECK_INTERVAL_MS })
             }
             PollResult::Messages(_) | PollResult::Failed(_) => {
-                return FlowAction::Poll { limit: self.credits };
+                return FlowAction::Poll { limit: self.free() };
             }
         };
         if state == self.reported { wait } else { self.report(state) }
@@ -269,6 +299,38 @@ mod tests {
                 "{polled:?} {after_ms}"
             );
         }
+    }
+
+    #[test]
+    fn waiting_receives_take_at_most_half_of_the_credits() {
+        for (credits, most, expected) in [
+            (1, 500, vec![]),
+            (3, 500, vec![1]),
+            (10, 500, vec![1; 5]),
+            (1_000, 500, vec![125; 4]),
+            (1_000, 100, vec![100; 5]),
+        ] {
+            let (mut flow, now) = (FlowControl::new(credits), BootMillis(0));
+            assert_eq!(Vec::from_iter(std::iter::from_fn(|| flow.reserve(most))), expected);
+            let reserved: u32 = expected.iter().sum();
+            assert_eq!([flow.next(now), flow.next(now)], [FlowAction::Report(State::Active), look(credits - reserved)]);
+        }
+    }
+
+    #[test]
+    fn reserved_credits_are_used_or_come_back() {
+        let (mut flow, now) = (FlowControl::new(4), BootMillis(0));
+        assert_eq!([flow.reserve(9), flow.reserve(9)], [Some(1); 2]);
+        flow.record_poll(PollResult::Messages(2), now);
+        assert_eq!(flow.next(now), STARVED, "the client is not asked for credits");
+        flow.release(1);
+        flow.record_waited(1);
+        assert_eq!(flow.next(now), STARVED);
+        flow.release(1);
+        assert_eq!(flow.next(now), look(1));
+        flow.credit(9).unwrap();
+        flow.record_poll(PollResult::Failed(State::KeyUnavailable), now);
+        assert_eq!(flow.reserve(9), None);
     }
 
     #[test]
