@@ -550,12 +550,18 @@ async fn a_subscriber_that_keeps_up_gets_a_message_from_the_entry_that_stores_it
     })
     .await?;
 
-    // Its next receive is waiting now. The message that it takes must return at once, and uncounted.
+    // Its next receive is waiting now. The message that it takes must return uncounted.
     wire.requests = mpsc::channel(1).0;
-    ensure!(wire.end().await?.is_none(), "the stream failed");
     let put_ids = put(&producer, 1).await?;
-    let returned = producer.drain_at_least("inbox", 1).await?;
-    assert_eq!((ids(&returned), returned[0].receive_count), (put_ids, 1));
+    let mut got = Vec::new();
+    while let Some(response) = timeout(WAIT_TIMEOUT, wire.responses.message()).await?? {
+        // The put may have overtaken the end of the requests.
+        if let Some(Event::Messages(sent)) = response.event {
+            got.extend(sent.messages);
+        }
+    }
+    got.extend(producer.drain("inbox").await?);
+    assert_eq!((ids(&got), Vec::from_iter(got.iter().map(|it| it.receive_count))), (put_ids, vec![1]));
     nodes.end()
 }
 

@@ -54,6 +54,10 @@ pub const SUBSCRIBE_KEEP_UP_MS: u64 = 250;
 /// How long such a subscriber's receive waits at a group's leader. Its credits cannot be used elsewhere meanwhile.
 pub const SUBSCRIBE_RECEIVE_WAIT_MS: u32 = 250;
 
+/// After a receive with more messages, a subscription polls instead of waiting. Under load, fewer and larger receives
+/// are cheaper.
+pub const SUBSCRIBE_WAITING_LIMIT_MESSAGES: usize = 10;
+
 /// One waiting receive takes one in this many of a subscription's credits. All of them together take at most half.
 pub const SUBSCRIBE_WAITING_CREDITS_PART: u32 = 8;
 

@@ -50,7 +50,8 @@ use crate::handlers::subscribe::requests::{SubscribeAction, SubscribeInput};
 use crate::handlers::subscribe::waiting::{Ended, WaitingReceives};
 use crate::handlers::watches::Watch;
 use crate::limits::{
-    SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_RECEIVE_WAIT_MS, SUBSCRIBE_START_LIMIT_MS,
+    SUBSCRIBE_JOINED_LIMIT_ACKS, SUBSCRIBE_KEEP_UP_MS, SUBSCRIBE_LIMIT_CREDITS, SUBSCRIBE_RECEIVE_WAIT_MS,
+    SUBSCRIBE_START_LIMIT_MS,
 };
 
 /// Returns the response stream of one subscription.
@@ -192,11 +193,9 @@ impl Subscription {
                 }
                 continue;
             }
-            if let Some(refusal) = self.end.take() {
-                return Err(refusal);
-            }
-            if !self.step().await? {
-                return Ok(None);
+            if self.end.is_some() || !self.step().await? {
+                self.waiting.finish(&self.service).await;
+                return self.end.take().map_or(Ok(None), Err);
             }
         }
     }
@@ -305,7 +304,10 @@ impl Subscription {
         };
         let (audit, view) = (self.opened.begin(operation)?, self.service.services.view_store.current());
         let count = u32::try_from(requests.iter().map(Vec::len).sum::<usize>()).unwrap_or(u32::MAX);
-        self.progress.settled(count, self.service.services.clock.boot());
+        // An extension looks like a nack with a delay, and must not make a slow subscriber look fast.
+        if visible_in_ms.is_none_or(|ms| ms == 0) {
+            self.progress.settled(count, self.service.services.clock.boot());
+        }
         let is_last = self.deferred.is_none() && requests.len() < SUBSCRIBE_JOINED_LIMIT_ACKS;
         self.settling =
             Some(self.spawn(settle::apply(self.service.clone(), audit, self.queue, requests, visible_in_ms)));
@@ -387,21 +389,25 @@ impl Subscription {
         }
     }
 
-    /// Sends the messages of a waiting receive, and starts the next. If the caller has lost its right meanwhile, they
-    /// return to the queue.
+    /// Sends the messages of a waiting receive, and starts the next. They return to the queue instead if the caller has
+    /// lost its right, the key is unusable, or they have used up much of their visibility timeout.
     async fn receive_ended(&mut self, ended: Ended) -> Result<(), Refusal> {
         self.opened.recheck()?;
         self.flow.release(ended.limit);
+        let (view, now) = (self.service.services.view_store.current(), self.service.services.clock.boot());
+        let is_late = ended.age_ms(now) > (self.visibility_ms / 10).max(SUBSCRIBE_KEEP_UP_MS);
+        if is_late || queues::check_key(&view, self.queue).is_err() {
+            return Ok(());
+        }
         let (group, received) = (ended.group, ended.into_messages());
         if received.is_empty() {
             return Ok(());
         }
         self.expects_message = false;
-        let view = self.service.services.view_store.current();
         let (count, failure) = self.send_messages(&view, group, received).await;
         if count > 0 {
             self.flow.record_waited(count);
-            self.waiting.want(group);
+            self.waiting.received(group, count as usize);
         }
         match failure {
             Some(failure) => self.flow.record_poll(failure, self.service.services.clock.boot()),
@@ -447,7 +453,7 @@ impl Subscription {
                     // After a full receive, this group probably has more, and it may be cheaper than the others.
                     if received.len() < limit as usize {
                         self.unasked_groups = groups;
-                        self.waiting.want(group);
+                        self.waiting.received(group, received.len());
                     } else if limit > RECEIVE_LIMIT_MESSAGES {
                         // The leaders answer while this many messages are decrypted and sent.
                         self.next_groups = Some(self.query_groups());

@@ -2,6 +2,7 @@
 //!
 //! The entry that stores the next message then also receives it. A waiting receive is never cancelled, because that
 //! could lose its answer. It ends by itself, and returns its messages if the subscription has ended meanwhile.
+//! Like a wait for an empty queue, one that joins no entry has no audit record.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,17 +14,20 @@ use tokio::sync::oneshot;
 use bascule_ingress::audit::CallAudit;
 use bascule_ingress::errors;
 use bascule_model::ambient::{PortFuture, TaskKind};
+use bascule_model::time::BootMillis;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::shard::Receive;
 use bascule_statemachine::shard::reply::LeasedMessage;
 
 use crate::Handlers;
+use crate::limits::SUBSCRIBE_WAITING_LIMIT_MESSAGES;
 
 /// Received messages. If nobody takes them, they become visible again, and the receive does not count.
 struct Unsent {
     service: Handlers,
     group: GroupId,
     messages: Vec<LeasedMessage>,
+    received: BootMillis,
 }
 
 impl Drop for Unsent {
@@ -45,6 +49,11 @@ pub(super) struct Ended {
 }
 
 impl Ended {
+    /// How long its messages have been hidden without being sent.
+    pub(super) fn age_ms(&self, now: BootMillis) -> u64 {
+        self.unsent.as_ref().map_or(0, |unsent| now.since(unsent.received))
+    }
+
     pub(super) fn into_messages(self) -> Vec<LeasedMessage> {
         self.unsent.map(|mut unsent| std::mem::take(&mut unsent.messages)).unwrap_or_default()
     }
@@ -59,9 +68,11 @@ pub(super) struct WaitingReceives {
 }
 
 impl WaitingReceives {
-    /// Notes that a group has had messages, and so may soon have more.
-    pub(super) fn want(&mut self, group: GroupId) {
-        if !self.open_groups.contains(&group) {
+    /// Notes that a receive got `count` messages from a group, which may soon have more.
+    pub(super) fn received(&mut self, group: GroupId, count: usize) {
+        if count > SUBSCRIBE_WAITING_LIMIT_MESSAGES {
+            self.wanted.remove(&group);
+        } else if !self.open_groups.contains(&group) {
             self.wanted.insert(group);
         }
     }
@@ -84,7 +95,8 @@ impl WaitingReceives {
                 Err(error) => audit.refuse(&mut errors::query_error(error)),
             }
             // If the failure lasts, the next poll reports it.
-            drop(done.send(Unsent { service: own, group, messages: received.unwrap_or_default() }));
+            let (messages, received) = (received.unwrap_or_default(), own.services.clock.boot());
+            drop(done.send(Unsent { service: own, group, messages, received }));
         };
         service.services.spawn.spawn(TaskKind::Call, Box::pin(call));
         self.open_groups.insert(group);
@@ -96,5 +108,16 @@ impl WaitingReceives {
         let ended = self.open.next().await?;
         self.open_groups.remove(&ended.group);
         Some(ended)
+    }
+
+    /// Waits for all receives to end, and returns their messages to the queue. The stream stays open meanwhile, so a
+    /// node that drains does not stop before that, and a client that has closed it finds all messages in the queue.
+    pub(super) async fn finish(&mut self, service: &Handlers) {
+        while let Some(ended) = self.ended().await {
+            let (group, messages) = (ended.group, ended.into_messages());
+            if !messages.is_empty() {
+                service.return_to_queue(group, &messages, 0).await;
+            }
+        }
     }
 }
