@@ -69,7 +69,7 @@ fn only_small_events_near_the_watermark_lack_their_index_entry() {
     const NEAR: u64 = crate::limits::DEFERRED_INDEX_LIMIT_EVENTS;
     let id = |number: u64| EventId(u128::from(number).to_be_bytes());
     let put = |number| {
-        let padding = vec![0; if number == 2 { 1_024 } else { 0 }];
+        let padding = vec![0; if number == 2 { 2_048 } else { 0 }];
         let frame = [&sized_frame(1, 0)[..], &padding].concat().into();
         Event { event_id: id(number).0.to_vec().into(), frame, ..event(1, 5, &[20], &[]) }
     };

@@ -79,7 +79,7 @@ impl FlowControl {
         Ok(())
     }
 
-    const fn free(&self) -> u32 {
+    const fn unreserved(&self) -> u32 {
         self.credits.saturating_sub(self.reserved)
     }
 
@@ -110,7 +110,7 @@ impl FlowControl {
         let pause_ms = match polled {
             PollResult::Messages(count) => {
                 // A poll never requests more messages than there are credits.
-                debug_assert!(count <= self.free(), "{count} messages for {} credits", self.free());
+                debug_assert!(count <= self.unreserved(), "{count} messages for {} credits", self.unreserved());
                 self.credits = self.credits.saturating_sub(count);
                 // Sending messages implies that the stream is active.
                 self.reported = State::Active;
@@ -143,7 +143,7 @@ impl FlowControl {
     /// timeout. After a longer pause, a poll could overtake the acks of messages that have become visible again.
     pub(super) fn credits_if_busy(&self, now: BootMillis, visibility_ms: u64) -> Option<u32> {
         let is_busy = self.has_found_messages() && now.since(self.paused_until) < visibility_ms / 10;
-        Some(self.free()).filter(|credits| is_busy && *credits > 0)
+        Some(self.unreserved()).filter(|credits| is_busy && *credits > 0)
     }
 
     /// Returns the next action.
@@ -156,14 +156,14 @@ impl FlowControl {
         let (state, wait) = match self.last {
             _ if self.credits == 0 => (State::WaitingForCredit, FlowAction::Pause { ms: SUBSCRIBE_CHECK_INTERVAL_MS }),
             // The client owes no credits. A waiting receive soon frees or uses them.
-            _ if self.free() == 0 => return FlowAction::Pause { ms: SUBSCRIBE_CHECK_INTERVAL_MS },
+            _ if self.unreserved() == 0 => return FlowAction::Pause { ms: SUBSCRIBE_CHECK_INTERVAL_MS },
             PollResult::Failed(state) if left_ms > 0 => (state, FlowAction::Pause { ms: left_ms }),
             PollResult::NothingYet if left_ms > 0 => (State::WaitingForMessages, FlowAction::Pause { ms: left_ms }),
             PollResult::Nothing | PollResult::NothingYet => {
                 (State::WaitingForMessages, FlowAction::Wait { ms: SUBSCRIBE_CHECK_INTERVAL_MS })
             }
             PollResult::Messages(_) | PollResult::Failed(_) => {
-                return FlowAction::Poll { limit: self.free() };
+                return FlowAction::Poll { limit: self.unreserved() };
             }
         };
         if state == self.reported { wait } else { self.report(state) }
