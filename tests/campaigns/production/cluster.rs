@@ -158,7 +158,8 @@ impl Cluster {
         Ok(logins)
     }
 
-    /// Creates a user in the account of `owner`. With an empty policy it has no rights.
+    /// Creates a user in the account of `owner`. With an empty policy it has no rights. The name is also that of its
+    /// certificate, so it must contain the account's id.
     pub async fn create_user(&self, owner: &Client, name: &str, policy: &str) -> Outcome<Login> {
         let state = self.state.lock().await;
         let principals = TestPrincipals::of(state.nodes.node(1)?).await?;

@@ -6,7 +6,7 @@ use bascule_tests::browser::{Browser, link_for};
 use bascule_tests::client::Client;
 use bascule_tests::principals::allow;
 
-use super::{Greedy, Login, PAUSE, Turn, hold, turn};
+use super::{GREEDY, Greedy, Login, PAUSE, Turn, hold, turn};
 
 /// A user's further links or sessions replace its oldest.
 const LINKS_PER_USER: usize = 16;
@@ -16,7 +16,9 @@ const USERS: usize = 170;
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Vec<Turn>> {
     let (cluster, mut users) = (&greedy.world.cluster, Vec::new());
     for number in 0..USERS {
-        users.push(cluster.create_user(&greedy.clients[0], &format!("viewer-{number}"), &allow("*", "*")).await?);
+        users.push(
+            cluster.create_user(&greedy.clients[0], &format!("viewer-{GREEDY}-{number}"), &allow("*", "*")).await?,
+        );
     }
     let browser = Browser::of(&greedy.clients[0]).await?;
     let take_all = async {

@@ -9,7 +9,7 @@ use futures_util::future::try_join_all;
 use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, turn};
 
 /// Each has a limit of its own. Together they can exceed their account's share.
-const USERS: [&str; 3] = ["denied-1", "denied-2", "denied-3"];
+const USERS: [&str; 3] = ["denied-333333333333-1", "denied-333333333333-2", "denied-333333333333-3"];
 /// The calls of each user after a pause.
 const CALLS: usize = 10;
 /// The share counts by the minute, and a turn can lie half in each of two. Half of these are enough to exceed it.

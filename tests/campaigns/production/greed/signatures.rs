@@ -14,7 +14,7 @@ use futures_util::future::try_join_all;
 use hyper::Request;
 
 use super::resources::access_key;
-use super::{Greedy, PAUSE, Turn, repeat, turn};
+use super::{GREEDY, Greedy, OTHER, PAUSE, Turn, repeat, turn};
 
 /// Each has a limit of its own. Together they can exceed their account's share.
 const USERS: usize = 8;
@@ -30,7 +30,7 @@ struct Signer {
 
 pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     let fill = async |number| {
-        let mut user = Box::pin(Signer::create(greedy, &greedy.clients[0], number)).await?;
+        let mut user = Box::pin(Signer::create(greedy, (&greedy.clients[0], GREEDY), number)).await?;
         while !user.is_refused().await? {
             ensure!(user.calls <= USER_LIMIT_CHANGES, "a user was not refused");
         }
@@ -38,8 +38,8 @@ pub(super) async fn play(greedy: &Greedy<'_>) -> Outcome<Turn> {
     };
     // At the pace of a turn, the first would be forgotten before the share is full.
     try_join_all((0..USERS).map(fill)).await?;
-    let mut own = Box::pin(Signer::create(greedy, &greedy.clients[0], USERS)).await?;
-    let mut other = Box::pin(Signer::create(greedy, &greedy.other, USERS + 1)).await?;
+    let mut own = Box::pin(Signer::create(greedy, (&greedy.clients[0], GREEDY), USERS)).await?;
+    let mut other = Box::pin(Signer::create(greedy, (&greedy.other, OTHER), USERS + 1)).await?;
     let hold = repeat(1, PAUSE, async |_| {
         // A refusal closes the connection.
         own.connection = connect(greedy).await?;
@@ -54,8 +54,8 @@ async fn connect(greedy: &Greedy<'_>) -> Outcome<Connection> {
 }
 
 impl Signer {
-    async fn create(greedy: &Greedy<'_>, owner: &Client, number: usize) -> Outcome<Self> {
-        let (cluster, user_name) = (&greedy.world.cluster, format!("signer-{number}"));
+    async fn create(greedy: &Greedy<'_>, (owner, account): (&Client, &str), number: usize) -> Outcome<Self> {
+        let (cluster, user_name) = (&greedy.world.cluster, format!("signer-{number}-{account}"));
         cluster.create_user(owner, &user_name, &allow("*", "*")).await?;
         let credentials = access_key(owner, user_name).await?;
         Ok(Self { credentials, connection: connect(greedy).await?, calls: 0 })
