@@ -114,3 +114,13 @@ tests:
     exp_samples:
     - {labels: '{alertname="BasculeBackupFailing"}', value: 1}
     - {labels: '{alertname="BasculeBackupOverdue"}', value: 1}
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x20'}
+  - {series: 'bascule_near_limit{job="bascule", instance="a", stage="delivery", group="shard-1"}', values: '1x20'}
+  - {series: 'bascule_near_limit{job="bascule", instance="a", stage="processor"}', values: '1x5 0x15'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 12m
+    exp_samples:
+    - {labels: '{alertname="BasculeNearLimit"}', value: 1}

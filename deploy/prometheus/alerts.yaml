@@ -261,3 +261,10 @@ groups:
     annotations:
       summary: The states or events of alarms cannot be stored.
       runbook_url: docs/operate/alarms.md#if-a-state-is-unknown
+  - alert: BasculeNearLimit
+    expr: bascule_near_limit == 1
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: The stage {{ $labels.stage }} {{ $labels.group }} of {{ $labels.instance }} is near its limit.
+      runbook_url: docs/operate/grow.md#when-to-grow

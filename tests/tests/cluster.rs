@@ -9,6 +9,7 @@ mod failover;
 mod fast_rejection;
 mod forming;
 mod full_node;
+mod growth;
 mod hung_disk;
 mod linearizability;
 mod membership;

@@ -8,6 +8,7 @@ pub mod archive_gap;
 mod availability;
 pub mod backups;
 pub mod damage;
+pub mod growth;
 
 use bascule_model::size;
 use bascule_model::time::Millis;

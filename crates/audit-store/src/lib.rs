@@ -31,6 +31,7 @@ mod lookup;
 mod metrics;
 mod portable;
 mod queue;
+mod recent_ids;
 mod recovery;
 mod repair;
 mod segment;

@@ -23,6 +23,7 @@ use crate::limits::{CONCURRENT_READS, PAGE_WORK_BYTES, RESERVE_BYTES};
 use crate::log::{SegmentLog, Settings};
 use crate::lookup::lookup;
 use crate::queue::{Health, Queue, SEALED, STOPPING};
+use crate::recent_ids::RecentIds;
 use crate::snapshot::Snapshot;
 use crate::stopped::StoppedLogs;
 use crate::writer::Writer;
@@ -103,7 +104,14 @@ impl AuditStore {
         let logs = logs.map(|(name, log)| {
             let (published, snapshot) = watch::channel(Arc::clone(log.snapshot()));
             let queue = Arc::new(Queue::default());
-            let mut writer = Writer { name, log, queue: Arc::clone(&queue), published, clock: Arc::clone(&clock) };
+            let mut writer = Writer {
+                name,
+                log,
+                queue: Arc::clone(&queue),
+                published,
+                clock: Arc::clone(&clock),
+                recent: RecentIds::default(),
+            };
             writer.commit(Vec::new());
             spawn.block(TaskKind::Sync, Box::new(move || writer.run()));
             Handle { queue, snapshot }
@@ -159,12 +167,14 @@ impl AuditStore {
         results.iter().try_for_each(|result| result.recv().unwrap_or_else(stopped)).map_err(io::Error::other)
     }
 
-    /// Durably forgets that a group's entries after `index` were recorded, because Raft will use those indexes again.
+    /// Durably forgets that each group's entries after its index were recorded, because Raft will use those indexes again.
     ///
     /// # Errors
     /// Fails while a log cannot be written.
-    pub fn rewind(&self, group: u32, index: u64) -> io::Result<()> {
-        self.logs.iter().for_each(|log| log.queue.push_rewind(group, index));
+    pub fn rewind(&self, ends: &[(u32, u64)]) -> io::Result<()> {
+        for (group, index) in ends {
+            self.logs.iter().for_each(|log| log.queue.push_rewind(*group, *index));
+        }
         self.sync_all()
     }
 

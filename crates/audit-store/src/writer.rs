@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bascule_audit::record::{Applied, Record};
+use bascule_audit::record::{Applied, Log, Record};
 use bascule_audit::recorder::Unwritable;
 use bascule_model::ambient::Clock;
 use tokio::sync::watch;
@@ -14,6 +14,7 @@ use crate::fields::Fields;
 use crate::limits::{QUEUE_BATCH_BYTES, SYNC_DELAY_MS};
 use crate::log::SegmentLog;
 use crate::queue::{Health, Item, Queue, Waiter};
+use crate::recent_ids::RecentIds;
 use crate::snapshot::Snapshot;
 
 pub(crate) struct Writer {
@@ -22,6 +23,7 @@ pub(crate) struct Writer {
     pub queue: Arc<Queue>,
     pub published: watch::Sender<Arc<Snapshot>>,
     pub clock: Arc<dyn Clock>,
+    pub recent: RecentIds,
 }
 
 impl Writer {
@@ -62,7 +64,12 @@ impl Writer {
                     if !self.log.advance(group, position) {
                         continue;
                     }
-                    Record::decode(record).map(|mut record| {
+                    let decoded = Record::decode(record);
+                    let is_data = |record: &&Record<'_>| error.is_empty() && record.log() == Log::Data;
+                    if decoded.as_ref().ok().filter(is_data).is_some_and(|it| self.recent.is_copy(it.event_id, group)) {
+                        continue;
+                    }
+                    decoded.map(|mut record| {
                         record.applied = Some(Applied { group: group.0.into(), index: position.0 });
                         if !error.is_empty() {
                             record.error_code = str::from_utf8(error).unwrap_or_default();

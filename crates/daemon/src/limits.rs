@@ -79,8 +79,6 @@ pub const BLOCKING_LIMIT_THREADS: usize = 128;
 pub const CLOSE_POLL_LIMIT_COUNT: u32 = 100;
 /// Interval at which shutdown checks whether the databases have been released.
 pub const CLOSE_POLL_MS: u64 = 10;
-/// Maximum number of Raft runtime threads.
-pub const RAFT_LIMIT_THREADS: usize = 4;
 /// The open file limit that the daemon requests.
 pub const OPEN_FILES_WANTED_COUNT: u64 = 65_536;
 /// Maximum length of a logged panic message.

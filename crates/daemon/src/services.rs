@@ -14,6 +14,7 @@ pub mod cluster_init;
 pub mod features;
 pub mod findings;
 mod lent_credentials;
+pub mod load;
 mod log_folder;
 mod log_target;
 pub mod observers;

@@ -5,6 +5,7 @@
 //! Out: attempts, and commands for the group.
 //! Never: an attempt without the group's lease.
 
+mod load;
 mod reading;
 mod running;
 
@@ -21,7 +22,6 @@ use bascule_authz::target_authz::DeliveryPermission;
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
-use bascule_routing::put::DeliveryLag;
 use bascule_routing::quotas::Store;
 use bascule_routing::steps::EventKey;
 use bascule_statemachine::codec::frame::counted_bytes;
@@ -34,6 +34,7 @@ use bascule_targets::kind::MaySend;
 use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 use bascule_view::View;
 
+use self::load::LoadMeter;
 use self::running::{EndedAttempt, RunningAttempts};
 use crate::attempt::attempt;
 use crate::backlog_order::BacklogOrder;
@@ -109,8 +110,8 @@ struct DispatchState {
     /// Whether there may be unread events.
     unread: bool,
     unread_events: UnreadEvents,
-    /// Held while this dispatcher is behind.
-    lag: Option<DeliveryLag>,
+    is_behind: bool,
+    load: LoadMeter,
     /// The control index that the view must reach before reading can continue.
     waits: Option<ControlIndex>,
     attempts: RunningAttempts,
@@ -219,7 +220,8 @@ impl Dispatcher {
             order: BacklogOrder::default(),
             unread: true,
             unread_events: UnreadEvents::default(),
-            lag: None,
+            is_behind: false,
+            load: LoadMeter::new(Arc::clone(self.context.put.dispatchers()), group, self.context.clock.boot()),
             waits: None,
             attempts: RunningAttempts::new(Arc::clone(&self.context.spawn)),
             answer: None,
@@ -235,6 +237,7 @@ impl Dispatcher {
         let mut changes = self.context.view_store.changes();
         let (mut leadership, mut stop) = (self.leadership.clone(), self.stop.clone());
         let mut timer = std::pin::pin!(tokio::time::sleep(Duration::ZERO));
+        let mut woke = self.context.clock.boot();
         loop {
             if !self.is_still_leader() {
                 return Ok(DispatchExit::Deposed);
@@ -257,6 +260,7 @@ impl Dispatcher {
             if timer.is_elapsed() || wanted.deadline() + Duration::from_millis(1) < timer.deadline() {
                 timer.set(wanted);
             }
+            state.load.worked((woke, self.context.clock.boot()), state.is_behind);
             tokio::select! {
                 // A proposal is sent only once it is polled. Many failing targets always have a finished attempt, and
                 // must not delay it, because the next event of each ordering key waits for it.
@@ -269,6 +273,7 @@ impl Dispatcher {
                 _ = stop.changed() => {}
                 () = &mut timer => {}
             }
+            woke = self.context.clock.boot();
             self.report_finished(&mut state);
         }
     }
@@ -289,8 +294,7 @@ impl Dispatcher {
         state.heads.append(applied.heads);
         state.read_ahead.expire(now);
         let more = self.read(state, now)?;
-        let is_behind = state.unread_events.is_behind(state.delivery_state.unread(), now);
-        state.lag = is_behind.then(|| state.lag.take().unwrap_or_else(|| self.context.put.report_delivery_lag()));
+        state.is_behind = state.unread_events.is_behind(state.delivery_state.unread(), now);
         self.check_permissions(state, now);
         state.delivery_state.cancel_gone();
         for dead in state.delivery_state.expired(now) {

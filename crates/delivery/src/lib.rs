@@ -48,6 +48,7 @@ mod row_counts;
 mod rule_backlogs;
 pub mod service;
 mod sharing;
+mod slot_moves;
 mod step_reporter;
 mod target_checks;
 mod tombstone_sync;

@@ -107,6 +107,8 @@ pub const READ_AHEAD_LIMIT_BYTES: usize = 2 * 1_048_576;
 pub const READ_AHEAD_LIMIT_MS: u64 = 1_000;
 /// Maximum payload bytes whose attempts a dispatcher begins on its own task in one step, during which other lanes wait.
 pub const INLINE_LIMIT_BYTES: usize = 256 * 1_024;
+/// Maximum attempts that a dispatcher begins on its own task in one step, on a node with more than four cores.
+pub const INLINE_LIMIT_ATTEMPTS: usize = 4;
 /// Maximum attempts that share a task while they wait. Further ones can use another core.
 pub const TASK_LIMIT_ATTEMPTS: usize = 32;
 /// How often outcomes are written, if there are any.

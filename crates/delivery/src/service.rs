@@ -37,7 +37,7 @@ use crate::payload_shares::PayloadShares;
 use crate::probe::Probe;
 use crate::relay::{self, Relays};
 use crate::retry_slots::RetrySlots;
-use crate::{retention, tombstone_sync};
+use crate::{retention, slot_moves, tombstone_sync};
 
 /// The operator's delivery settings.
 pub struct DeliverySettings {
@@ -173,6 +173,8 @@ impl Service {
         let (context, keeping, leadership) = (Arc::clone(&self.context), stop.clone(), Arc::clone(&self.leadership));
         let retention = async move { retention::run(&context, &leadership, keeping).await };
         self.context.spawn.spawn(TaskKind::Leading, Box::pin(retention));
+        let moves = slot_moves::run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
+        self.context.spawn.spawn(TaskKind::Leading, Box::pin(moves));
         let sampler = self.backlog.clone().run(Arc::clone(&self.context), Arc::clone(&self.leadership), stop.clone());
         self.context.spawn.spawn(TaskKind::Maintenance, Box::pin(sampler));
         let shares = link_rates::run(Arc::clone(&self.context), Arc::clone(&self.leaders), stop.clone());

@@ -36,6 +36,10 @@ pub trait Spawn: Send + Sync {
     fn spawn(&self, kind: TaskKind, work: PortFuture<'static, ()>);
     /// Runs `work` on a thread that may block.
     fn block(&self, kind: TaskKind, work: Box<dyn FnOnce() + Send>);
+    /// Returns how many spawned tasks can run at the same time.
+    fn threads(&self) -> usize {
+        1
+    }
 }
 
 /// The kinds of background task, which determine what happens when a task exits.

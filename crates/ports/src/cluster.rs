@@ -117,6 +117,17 @@ pub struct NodeReadiness {
     pub is_hung: bool,
     /// Whether the disk of its Raft log, tables or audit logs hangs.
     pub cannot_store: bool,
+    /// The stages of the node that are near their limit.
+    pub near_limits: Vec<NearLimit>,
+}
+
+/// A stage of a node that cannot take many more events.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NearLimit {
+    /// `processor`, `storage`, `delivery` or `replication`. A newer build may report others.
+    pub stage: String,
+    /// The shard group, if the stage belongs to one.
+    pub group: Option<GroupId>,
 }
 
 /// What a node knows about damage in its files.

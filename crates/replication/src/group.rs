@@ -189,12 +189,19 @@ impl Group {
     /// # Errors
     /// Fails if the group has stopped.
     pub async fn initialize(&self, node: NodeId, peer: Peer) -> Result<(), StartError> {
-        match self.raft.initialize(BTreeMap::from([(node.0, peer)])).await {
+        self.initialize_with(BTreeMap::from([(node, peer)])).await
+    }
+
+    /// Like [`Group::initialize`], with several voters. All that call this must name the same.
+    pub(crate) async fn initialize_with(&self, voters: BTreeMap<NodeId, Peer>) -> Result<(), StartError> {
+        let voters: BTreeMap<u64, Peer> = voters.into_iter().map(|(node, peer)| (node.0, peer)).collect();
+        let ids: Vec<u64> = voters.keys().copied().collect();
+        match self.raft.initialize(voters).await {
             Ok(()) => {
                 // openraft publishes the membership shortly after it responds. Wait, or callers would see a group
                 // without members.
                 let limit = Some(Duration::from_millis(PROPOSE_LIMIT_MS));
-                let formed = self.raft.wait(limit).voter_ids([node.0], "forming").await;
+                let formed = self.raft.wait(limit).voter_ids(ids, "forming").await;
                 formed.map(drop).map_err(|error| stopped(self.id, &error))
             }
             Err(RaftError::APIError(InitializeError::NotAllowed(_))) => Ok(()),

@@ -10,6 +10,7 @@ pub mod backup;
 mod broken_links;
 mod disk_space;
 mod forwarding;
+mod growth;
 mod hand_over;
 mod handshake_gate;
 mod hangs;
@@ -29,6 +30,7 @@ mod propose;
 mod raft_heartbeats;
 mod rebalancer;
 mod repair;
+mod shards;
 mod states;
 pub mod stop_cause;
 mod suspend_detector;
@@ -37,7 +39,6 @@ mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -70,12 +71,14 @@ use crate::encode;
 use crate::entry_records::EntryRecords;
 use crate::group::{Group, StartError, Timing};
 use crate::groups::disk_space::DiskSpaceState;
+use crate::groups::growth::ShardStarter;
 use crate::groups::handshake_gate::{GatedPeers, HandshakeGate};
 use crate::groups::hangs::OwnReadiness;
 use crate::groups::last_heard::LastHeard;
 use crate::groups::leader_transfer::TransferThrottle;
 use crate::groups::log_compaction::LogRetention;
 use crate::groups::lost_leaders::EndedStreams;
+use crate::groups::shards::{Shard, Shards};
 use crate::groups::stop_cause::{GroupStopCause, StopCauseSlot};
 use crate::groups::suspend_detector::SuspendDetector;
 use crate::groups::unresponsive_peers::UnresponsivePeers;
@@ -85,11 +88,10 @@ use crate::limits::{
     CONTROL_OPEN_LIMIT_COMMANDS, ENTRY_LIMIT_BYTES, GROUP_WAITING_LIMIT_BYTES, LEADER_INFO_TTL_MS, PEER_INFO_TTL_MS,
 };
 use crate::machine::{ApplyReply, GroupMachine, Machine};
-use crate::machines::{ControlMachine, ShardMachine};
+use crate::machines::ControlMachine;
 use crate::peer_table::PeerTable;
 use crate::peers::{AuditLogHandler, Peers};
 use crate::progress::reported::ReportedProgress;
-use crate::proposer::ProposerHandle;
 use crate::raft::Peer;
 use crate::read_index_batch::ReadIndexBatcher;
 use crate::runtime;
@@ -132,7 +134,7 @@ pub struct GroupsSettings {
     pub timing: Timing,
     /// How much log each group keeps.
     pub retention: LogRetention,
-    /// The shard groups, ascending.
+    /// The shard groups that the cluster began with: 1, 2, 3 and so on.
     pub shards: Vec<GroupId>,
     /// How long a group may take to elect a leader at startup.
     pub start_limit: Duration,
@@ -167,12 +169,6 @@ pub struct GroupsPorts {
     pub ending: StopCauseSlot,
 }
 
-struct Shard {
-    group: Group,
-    handle: ProposerHandle,
-    heard: Arc<LastHeard>,
-}
-
 struct Control {
     group: Group,
     time: Arc<GroupTime>,
@@ -204,7 +200,9 @@ pub struct Groups {
     gate: Arc<HandshakeGate>,
     times: Arc<TimeSources>,
     control: Control,
-    shards: BTreeMap<GroupId, Shard>,
+    shards: Shards,
+    /// Held while a group starts, so that a stop does not miss it.
+    starting: tokio::sync::Mutex<()>,
     tables: Arc<dyn Tables>,
     clock: Arc<dyn Clock>,
     peers: Arc<dyn Peers>,
@@ -271,27 +269,26 @@ impl Groups {
         let times = TimeSources::new(Arc::clone(&ports.clock), Arc::clone(&ports.tables));
         let (gate, ports) = gated(ports, settings);
         let machine = Box::new(ControlMachine::new(Arc::clone(&ports.views), at));
-        let control = start(settings, &ports, GroupId::CONTROL, machine).await?;
-        let (node_waiting, mut shards) = (Arc::new(AtomicUsize::new(0)), BTreeMap::new());
+        let first_voters = match settings.formation {
+            Formation::Initialized => BTreeMap::from([(settings.node, settings.peer.clone())]),
+            Formation::Joined => BTreeMap::new(),
+        };
+        let control = start(settings, &ports, (GroupId::CONTROL, machine), first_voters.clone()).await?;
+        let starter = ShardStarter {
+            settings: settings.clone(),
+            ports: ports.clone(),
+            times: Arc::clone(&times),
+            node_waiting: Arc::default(),
+        };
+        let shards = Shards::new(settings.shards.len());
         for id in &settings.shards {
-            let machine = Box::new(ShardMachine::new(*id, Arc::clone(&ports.observer)));
-            let group = start(settings, &ports, *id, machine).await?;
-            let time = GroupTime::new(*id, Arc::clone(&times));
-            let (handle, proposer) =
-                ProposerHandle::new(group.clone(), *id, Arc::clone(&node_waiting), time, Arc::clone(&ports.audit));
-            ports.spawn.spawn(TaskKind::Proposer, Box::pin(proposer.run()));
-            shards.insert(*id, Shard { group, handle, heard: Arc::default() });
+            shards.add(starter.start(*id, first_voters.clone()).await?);
         }
         if wait_if_only_voter(&control, settings, &ports.log).await? {
             times.set_peer_time(PeerTime::Alone);
         }
         for shard in shards.values() {
-            wait_if_only_voter(&shard.group, settings, &ports.log).await?;
-            // Leadership is reported only after an entry of the new term is applied, so rows lost in a crash have been
-            // restored from the log by then.
-            let watched = shard.group.clone().watch_leadership(Arc::clone(&ports.observer));
-            let ended = record_failure(watched, shard.group.clone(), ports.ending.clone());
-            ports.spawn.spawn(TaskKind::Leading, Box::pin(ended));
+            starter.watch(shard).await?;
         }
         // The node also exits if the control group stops, because its view would no longer be updated.
         let ended = record_failure(control.clone().wait_until_stopped(), control.clone(), ports.ending.clone());
@@ -312,6 +309,7 @@ impl Groups {
             times,
             control,
             shards,
+            starting: tokio::sync::Mutex::default(),
             tables: ports.tables,
             clock: ports.clock,
             peers: ports.peers,
@@ -331,7 +329,9 @@ impl Groups {
             ending: ports.ending,
             stop,
         });
-        groups.spawn_maintenance(&*ports.spawn, settings.retention, stopped);
+        groups.start_added_groups(&starter).await?;
+        groups.spawn_maintenance(&*ports.spawn, settings.retention, stopped.clone());
+        ports.spawn.spawn(TaskKind::Membership, Box::pin(growth::run(Arc::clone(&groups), starter, stopped)));
         Ok(groups)
     }
 
@@ -350,6 +350,7 @@ impl Groups {
         Box::pin(async move {
             let _ = self.stop.send(true);
             self.topic_handlers.lock().clear();
+            let _none_starting = self.starting.lock().await;
             // Flushing speeds up the next start. If it fails, the log still has the data.
             for group in self.all() {
                 let _ = group.snapshot().await;
@@ -361,7 +362,7 @@ impl Groups {
     }
 
     fn shard_of(&self, group: GroupId) -> Result<&Shard, ProposeError> {
-        self.shards.get(&group).ok_or(ProposeError::NotLeading { group, leader: None })
+        self.shards.get(group).ok_or(ProposeError::NotLeading { group, leader: None })
     }
 
     /// This node.
@@ -409,18 +410,18 @@ impl Groups {
 
     /// Returns a shard group's leader, if known.
     pub(crate) fn shard_leader(&self, group: GroupId) -> Option<NodeId> {
-        let shard = self.shards.get(&group)?;
+        let shard = self.shards.get(group)?;
         self.live_leader(group, &shard.group, &shard.heard)
     }
 
-    /// Returns each shard group with its leader, if known.
-    pub(crate) fn shard_leaders(&self) -> Vec<(GroupId, Option<NodeId>)> {
-        self.shards.keys().map(|id| (*id, self.shard_leader(*id))).collect()
+    /// Returns each listed shard group with its leader, if known.
+    pub fn shard_leaders(&self) -> Vec<(GroupId, Option<NodeId>)> {
+        self.shards.listed().map(|id| (id, self.shard_leader(id))).collect()
     }
 
     /// The other nodes that lead a shard group.
     pub(crate) fn leaders(&self) -> BTreeSet<NodeId> {
-        let leaders = self.shards.iter().filter_map(|(id, shard)| self.live_leader(*id, &shard.group, &shard.heard));
+        let leaders = self.shards.iter().filter_map(|(id, shard)| self.live_leader(id, &shard.group, &shard.heard));
         leaders.filter(|leader| *leader != self.node).collect()
     }
 
@@ -500,8 +501,8 @@ async fn wait_if_only_voter(group: &Group, settings: &GroupsSettings, log: &Arc<
 async fn start(
     settings: &GroupsSettings,
     ports: &GroupsPorts,
-    id: GroupId,
-    machine: Box<dyn Machine>,
+    (id, machine): (GroupId, Box<dyn Machine>),
+    first_voters: BTreeMap<NodeId, Peer>,
 ) -> Result<Group, StartError> {
     let counters = Arc::new(GroupCounters::default());
     let log = repair::log_of(id, &ports.log, settings).with_counters(settings.node, Arc::clone(&counters));
@@ -514,8 +515,8 @@ async fn start(
     if let Some(log) = repaired {
         ports.spawn.spawn(TaskKind::Maintenance, Box::pin(repair::allow_elections_at_floor(group.clone(), log)));
     }
-    if settings.formation == Formation::Initialized {
-        group.initialize(settings.node, settings.peer.clone()).await?;
+    if !first_voters.is_empty() {
+        group.initialize_with(first_voters).await?;
     }
     Ok(group)
 }

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use bascule_api::peer::v1::{self as peer, ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_ports::cluster::{NodeReadiness, StorageHealth};
+use bascule_ports::cluster::{NearLimit, NodeReadiness, StorageHealth};
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 use crate::clocks::ClockReading;
@@ -165,13 +165,17 @@ fn read_space(disk: &DiskSpace) -> DataDisk {
 
 /// Converts a node's readiness to its wire format.
 pub(crate) fn write_readiness(it: NodeReadiness) -> peer::Readiness {
-    let NodeReadiness { not_ready_reason, is_hung, cannot_store } = it;
-    peer::Readiness { not_ready_reason: not_ready_reason.unwrap_or_default(), hung: is_hung, cannot_store }
+    let NodeReadiness { not_ready_reason, is_hung, cannot_store, near_limits } = it;
+    let write = |NearLimit { stage, group }| peer::NearLimit { stage, group: group.map(|group| group.0) };
+    let near_limits = near_limits.into_iter().map(write).collect();
+    peer::Readiness { not_ready_reason: not_ready_reason.unwrap_or_default(), hung: is_hung, cannot_store, near_limits }
 }
 
 fn read_readiness(it: peer::Readiness) -> NodeReadiness {
     let not_ready_reason = Some(it.not_ready_reason).filter(|reason| !reason.is_empty());
-    NodeReadiness { not_ready_reason, is_hung: it.hung, cannot_store: it.cannot_store }
+    let read = |peer::NearLimit { stage, group }| NearLimit { stage, group: group.map(GroupId) };
+    let near_limits = it.near_limits.into_iter().map(read).collect();
+    NodeReadiness { not_ready_reason, is_hung: it.hung, cannot_store: it.cannot_store, near_limits }
 }
 
 /// Converts the health of a node's storage to its wire format.

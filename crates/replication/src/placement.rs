@@ -16,6 +16,8 @@
 //!    a third would undo the moves.
 //! 5. A group's first voter is its preferred leader, and is an active node if possible. Leaders are balanced across
 //!    nodes to within one where the replicas allow it, then across zones.
+//! 6. If only some groups have the slots of ordering keys, rules 4 and 5 hold among those first. The others then even out
+//!    the totals as far as they can.
 //!
 //! Assignments that already satisfy the rules do not change.
 
@@ -64,17 +66,23 @@ impl PlacementNode {
     }
 }
 
-/// Plans the control group and the shard groups `shards`. Each shard group should have `replicas` voters, an odd
-/// number. Returns an empty plan if no node is usable.
+/// Plans the control group and the shard groups `shards`, of which the first `key_groups` have slots. Each shard group
+/// should have `replicas` voters, an odd number. Returns an empty plan if no node is usable.
 #[must_use]
-pub fn plan(nodes: &[PlacementNode], shards: &[GroupId], current: &[Assignment], replicas: usize) -> RebalancePlan {
+pub fn plan(
+    nodes: &[PlacementNode],
+    (shards, key_groups): (&[GroupId], usize),
+    current: &[Assignment],
+    replicas: usize,
+) -> RebalancePlan {
     let usable_nodes = UsableNodes::of(nodes);
     if usable_nodes.nodes.is_empty() {
         return RebalancePlan::default();
     }
     let old: BTreeMap<GroupId, &Assignment> = current.iter().map(|assignment| (assignment.group, assignment)).collect();
-    let placed = replicas::place(&usable_nodes, shards, &old, replicas);
-    let leaders = leaders::choose(&usable_nodes, &placed, &old);
+    let keyed = if key_groups < shards.len() { &shards[..key_groups] } else { &[] };
+    let placed = replicas::place(&usable_nodes, (shards, keyed), &old, replicas);
+    let leaders = leaders::choose(&usable_nodes, (&placed, keyed), &old);
     let mut plan = RebalancePlan::default();
     for (group, voters) in placed {
         let learners = learners_of(&usable_nodes, group, &voters);
@@ -102,6 +110,28 @@ fn learners_of(usable_nodes: &UsableNodes<'_>, group: GroupId, voters: &BTreeSet
     let all = group == GroupId::CONTROL || usable_nodes.nodes.len() < VOTERS_COUNT;
     let others = usable_nodes.nodes.keys().copied().filter(|node| !voters.contains(node));
     if all { others.collect() } else { BTreeSet::new() }
+}
+
+/// The groups of one round of balancing.
+#[derive(Clone, Copy)]
+enum Round<'a> {
+    /// Only these count and move.
+    KeyGroups(&'a [GroupId]),
+    /// All count, and all but these move.
+    Others(&'a [GroupId]),
+}
+
+impl Round<'_> {
+    fn counts(self, group: GroupId) -> bool {
+        matches!(self, Self::Others(_)) || self.moves(group)
+    }
+
+    fn moves(self, group: GroupId) -> bool {
+        match self {
+            Self::KeyGroups(keyed) => keyed.binary_search(&group).is_ok(),
+            Self::Others(keyed) => keyed.binary_search(&group).is_err(),
+        }
+    }
 }
 
 /// The usable nodes.

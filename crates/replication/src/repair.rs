@@ -91,6 +91,9 @@ impl RepairCheck {
     pub fn step(&mut self, answers: &[GreetAnswer]) -> Step {
         let (mut leaders, mut hand_overs, mut waits_for) = (Vec::new(), Vec::new(), None);
         let damaged = damaged_nodes(answers);
+        // The cluster may have grown since this node was created.
+        let reported = answers.iter().flat_map(|answer| &answer.groups).map(|state| state.group);
+        self.shard_groups = reported.fold(self.shard_groups, u32::max);
         for group in (0..=self.shard_groups).map(GroupId) {
             let states = self.states(group, answers);
             let is_sound = |node: u64| states.contains_key(&NodeId(node)) && !damaged.contains(&node);
@@ -161,12 +164,15 @@ pub fn can_spare(status: &Status, node: NodeId) -> bool {
 /// Whether a node has all its replicas again. `own` is the state of its groups.
 #[must_use]
 pub fn is_complete(status: &Status, own: &[GroupState], term_floors: &BTreeMap<GroupId, u64>) -> bool {
-    status.groups.iter().all(|(id, group)| {
-        let applied_term = own.iter().find(|state| state.group == id.0).map_or(0, |state| state.applied_term);
-        let is_past_floor = term_floors.get(id).is_none_or(|floor| applied_term >= *floor);
-        let replica = group.replicas.iter().find(|replica| replica.node == status.seen_from);
-        group.leader.is_some() && replica.is_none_or(|replica| replica.caught_up && is_past_floor)
-    })
+    // A group that was added to the cluster starts only after the control group has caught up.
+    let has_all = term_floors.keys().all(|id| status.groups.iter().any(|(other, _)| other == id));
+    has_all
+        && status.groups.iter().all(|(id, group)| {
+            let applied_term = own.iter().find(|state| state.group == id.0).map_or(0, |state| state.applied_term);
+            let is_past_floor = term_floors.get(id).is_none_or(|floor| applied_term >= *floor);
+            let replica = group.replicas.iter().find(|replica| replica.node == status.seen_from);
+            group.leader.is_some() && replica.is_none_or(|replica| replica.caught_up && is_past_floor)
+        })
 }
 
 #[cfg(test)]

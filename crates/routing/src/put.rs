@@ -23,12 +23,12 @@ mod released;
 mod replayed;
 pub mod runs;
 mod scheduled;
+mod slots;
 mod store;
 #[cfg(test)]
 mod tests;
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 
 use bascule_keyring::ordering::OrderingSecrets;
 use bytes::Bytes;
@@ -61,10 +61,11 @@ use crate::validation::{Invalid, Mode, Validation};
 
 use entrance::{Admitted, Audience, Content};
 
+pub use direct::SEQUENCE_ELSEWHERE;
 pub use entrance::Transferred;
 pub use forwarded::{ForwardedEvent, Hop, Transfer};
 pub use keys::{FailedKey, destination_number, order_stamp};
-pub use lag::{DeliveryLag, Lag};
+pub use lag::{DispatcherLoad, DispatcherLoads, Lag};
 pub use log::LogEntry;
 pub use messages::{Sent, home_group};
 pub use partner::SOURCE_DEACTIVATED;
@@ -157,7 +158,7 @@ pub struct EventPublisher {
     quotas: Arc<QuotaGate>,
     validation: Validation,
     deduplication_ids: u32,
-    lagging_dispatchers: Arc<AtomicUsize>,
+    dispatchers: Arc<DispatcherLoads>,
 }
 
 impl EventPublisher {
@@ -196,9 +197,9 @@ impl EventPublisher {
             queue_spaces: QueueSpaces::default(),
             authz_cache: AuthzCache::default(),
             scratches: ScratchPool::default(),
+            dispatchers: Arc::new(DispatcherLoads::new(spawn.threads())),
             validation: Validation::new(spawn, capacities.compiled_schemas_kib, meter),
             deduplication_ids: capacities.deduplication_ids,
-            lagging_dispatchers: Arc::default(),
         }
     }
 

@@ -114,6 +114,8 @@ pub enum Feature {
     GenericResources,
     /// Which values of a target's retry policy its request gave.
     GivenRetryValues,
+    /// Shard groups can be added, and ordering keys and tokens have slots that can move to them.
+    Growth,
     /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
     History,
     /// Logins to Kafka with SASL extensions, and with AWS credentials.
@@ -304,7 +306,7 @@ impl Feature {
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
-            Self::WaitingReceives => 4,
+            Self::Growth | Self::WaitingReceives => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -134,6 +134,16 @@ pub const QUERY_LIMIT_BYTES: usize = 1_024;
 pub const DEAD_LETTER_PAGE_LIMIT_ROWS: usize = 1_024;
 /// Maximum bytes of dead letters per response. The first is returned regardless of its size.
 pub const DEAD_LETTER_PAGE_LIMIT_BYTES: usize = 4 * 1024 * 1024;
+/// Maximum number of shard groups.
+pub const SHARD_GROUPS_LIMIT_COUNT: u32 = 256;
+/// Number of slots that ordering keys and client tokens are spread over. It must never change.
+pub const SLOTS_COUNT: u32 = 1_024;
+/// How long new groups and the new destinations of slots are announced before they are used.
+pub const ANNOUNCE_GROWTH_MS: u64 = 15_000;
+/// Maximum keys that one step of a move of slots pins or unpins.
+pub const MOVE_PINS_LIMIT_ROWS: usize = 256;
+/// How long the group that a slot leaves still recognizes the repeat of a transfer from another region.
+pub const TRANSFER_REPEAT_MS: u64 = 15 * 60 * 1_000;
 /// Maximum groups per response.
 pub const GROUPS_LIMIT_COUNT: usize = 4_096;
 /// Maximum time that a query waits for a visible message.

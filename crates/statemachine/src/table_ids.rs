@@ -135,11 +135,15 @@ pub enum Table {
     /// Shard: (target uid, sequence) → empty. The first event of a key, while another target has an earlier one for the
     /// same destination.
     WaitingHeads = 114,
+    /// Shard: (slot) → how far it has left this group. Never deleted, so that a late put is turned away.
+    LeavingSlots = 115,
+    /// Shard: (slot, both halves of a key's MAC) → the targets for which a key of a leaving slot stays.
+    PinnedKeys = 116,
 }
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 62] = [
+    pub const ALL: [Self; 64] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -202,6 +206,8 @@ impl Table {
         Self::FifoHeads,
         Self::PutAttempts,
         Self::WaitingHeads,
+        Self::LeavingSlots,
+        Self::PinnedKeys,
     ];
 
     /// Returns the table with this number, if this build knows it.
@@ -246,6 +252,8 @@ impl Table {
                 | Self::FifoHeads
                 | Self::PutAttempts
                 | Self::WaitingHeads
+                | Self::LeavingSlots
+                | Self::PinnedKeys
         )
     }
 }

@@ -185,6 +185,7 @@ mod tests {
             id: ClusterId([1; 16]),
             scope: Scope::new("aws", "us-east-1", AccountId::parse("000000000000").unwrap()).unwrap(),
             groups: Vec::new(),
+            layout: Default::default(),
             quotas: Quotas::default(),
             time_ms: 0,
             placement: ControlIndex(0),

@@ -5,13 +5,12 @@
 use bascule_model::id;
 use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, Uid};
+use bascule_statemachine::control::topology::Cluster;
+use bascule_statemachine::limits::SLOTS_COUNT;
 use bascule_statemachine::ports::propose::LedGroup;
 
 /// Pending bytes in a group before the next group is used, equal to one full log entry.
 const FILLED_BYTES: usize = 1_048_576;
-
-/// Number of hash slots. It must never change.
-const SLOTS_COUNT: u16 = 1_024;
 
 /// Selects a group with capacity for `bytes`. Returns `None` if this node leads no group or all are full.
 pub fn pick(led: &[LedGroup], bytes: usize) -> Option<GroupId> {
@@ -20,16 +19,24 @@ pub fn pick(led: &[LedGroup], bytes: usize) -> Option<GroupId> {
     unfilled.or_else(|| with_room().min_by_key(|led| (led.waiting_bytes, led.group))).map(|led| led.group)
 }
 
-/// Returns the group for a key. The 1,024 hash slots are assigned to groups round-robin.
-pub fn group_for_key(groups: &[GroupId], account: AccountId, bus: Uid, key: &[u8]) -> Option<GroupId> {
+/// Returns the slot of a key. [`Cluster::groups_of_slot`] says where its events go.
+pub fn slot_of(account: AccountId, bus: Uid, key: &[u8]) -> u32 {
     let [high, low, ..] = id::hash("slot", &[&account.number().to_be_bytes(), &bus.0.to_be_bytes(), key]);
-    let slot = usize::from(u16::from_be_bytes([high, low]) % SLOTS_COUNT);
-    groups.get(slot.checked_rem(groups.len())?).copied()
+    u32::from(u16::from_be_bytes([high, low])) % SLOTS_COUNT
+}
+
+/// Returns the group for something that must never move. It is one of those that the cluster began with.
+pub fn fixed_group(cluster: &Cluster, account: AccountId, bus: Uid, name: &[u8]) -> Option<GroupId> {
+    among(cluster.first_groups(), slot_of(account, bus, name))
+}
+
+fn among(groups: &[GroupId], slot: u32) -> Option<GroupId> {
+    groups.get((slot as usize).checked_rem(groups.len())?).copied()
 }
 
 /// Returns the group of all FIFO queues of an account. In one group, a message moves between them in one step.
-pub fn fifo_group(groups: &[GroupId], account: AccountId) -> Option<GroupId> {
-    group_for_key(groups, account, Uid(0), b"fifo")
+pub fn fifo_group(cluster: &Cluster, account: AccountId) -> Option<GroupId> {
+    fixed_group(cluster, account, Uid(0), b"fifo")
 }
 
 #[cfg(test)]
@@ -39,12 +46,12 @@ mod tests {
     #[test]
     fn keyed_group_selection_is_stable_and_spread_out() {
         let groups: Vec<_> = (1..=12).map(GroupId).collect();
-        let of = |key: u64| group_for_key(&groups, AccountId::default(), Uid(7), &key.to_be_bytes()).unwrap();
+        let of = |key: u64| among(&groups, slot_of(AccountId::default(), Uid(7), &key.to_be_bytes())).unwrap();
         assert_eq!(of(5), of(5));
         let mut counts = [0; 13];
         (0..12_000).for_each(|key| counts[of(key).0 as usize] += 1);
         assert!(counts[1..].iter().all(|count| (800..1_200).contains(count)), "{counts:?}");
-        assert_eq!(group_for_key(&[], AccountId::default(), Uid(7), b""), None);
+        assert_eq!(among(&[], 7), None);
     }
 
     #[test]

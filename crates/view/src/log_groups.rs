@@ -13,7 +13,7 @@ use bascule_statemachine::codec::control::log_sources::{self, LogSource, LogSour
 use bascule_statemachine::codec::control::{PutResource, ResourceKey};
 use bascule_statemachine::control::log_group::{KIND, STREAM_KIND};
 
-use crate::group_selector::group_for_key;
+use crate::group_selector::fixed_group;
 use crate::limits::ACCOUNT_LOG_STREAMS_LIMIT_COUNT;
 use crate::{Resource, View};
 
@@ -41,7 +41,7 @@ pub fn sources(view: &View, group: &Resource) -> Option<Vec<LogSource>> {
 /// Returns the shard group that holds a log group's events. One order of all events lets readers page both ways.
 #[must_use]
 pub fn shard(view: &View, group: &Resource) -> Option<GroupId> {
-    group_for_key(&view.cluster.as_ref()?.groups, group.account, group.uid, b"")
+    fixed_group(view.cluster.as_ref()?, group.account, group.uid, b"")
 }
 
 /// Returns a stream of a log group.

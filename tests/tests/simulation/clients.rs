@@ -4,6 +4,7 @@
 //! Out: calls, and a record of their results.
 //! Never: a check; the invariants have those.
 
+mod growth;
 mod ordered;
 
 use std::collections::BTreeSet;
@@ -248,10 +249,10 @@ impl Client {
     }
 
     /// Takes messages out of the queue until the simulation is over and nothing is left.
-    pub(crate) async fn consume(self) {
+    pub(crate) async fn consume(self, shards: Vec<GroupId>) {
         while !self.over.load(Ordering::Acquire) {
             self.wait(50, 700).await;
-            let group = self.rng.pick(&self.shards);
+            let group = self.rng.pick(&shards);
             let Some(reached) = self.reach() else { continue };
             let began = self.history.tick();
             let waits = self.bug.level() >= Feature::WaitingReceives.level() && self.rng.per_mille(300);

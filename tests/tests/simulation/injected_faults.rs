@@ -42,10 +42,12 @@ pub(crate) enum InjectedBug {
     UnorderedBacklog,
     /// A node does not say which groups it cannot ask. At feature level 3, their leaders do not move either.
     UnreachableIsEmpty,
+    /// A slot goes to its destination while events and tokens of its keys are still in the old group.
+    EarlyHandOver,
 }
 
 /// All injected faults.
-pub(crate) const INJECTED_BUGS: [InjectedBug; 18] = [
+pub(crate) const INJECTED_BUGS: [InjectedBug; 19] = [
     InjectedBug::AckBeforeSync,
     InjectedBug::AckBeforeQuorum,
     InjectedBug::LostVote,
@@ -64,6 +66,7 @@ pub(crate) const INJECTED_BUGS: [InjectedBug; 18] = [
     InjectedBug::OrderPerTarget,
     InjectedBug::UnorderedBacklog,
     InjectedBug::UnreachableIsEmpty,
+    InjectedBug::EarlyHandOver,
 ];
 
 impl InjectedBug {
@@ -97,6 +100,7 @@ impl InjectedBug {
             Self::OrderPerTarget => "two rules to one queue have two orders",
             Self::UnorderedBacklog => "a backlog from before a change is not ordered",
             Self::UnreachableIsEmpty => "a group that cannot be reached looks empty",
+            Self::EarlyHandOver => "a slot is handed over too early",
         }
     }
 }

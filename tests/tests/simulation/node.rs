@@ -47,7 +47,9 @@ pub(crate) struct SimEnv {
     pub(crate) network: Network,
     pub(crate) copies: Copies,
     pub(crate) receiver: Receiver,
+    /// All shard groups, with those that are added during the run.
     pub(crate) shards: Vec<GroupId>,
+    pub(crate) first_shards: Vec<GroupId>,
     pub(crate) bug: InjectedBug,
     pub(crate) leads: Arc<LeaderHistory>,
     /// Whether the workloads of `changes` and `reach` run.
@@ -254,7 +256,7 @@ impl Node {
             peer: Peer { address, zone: "a".to_owned() },
             timing: TIMING,
             retention: RETENTION,
-            shards: self.env.shards.clone(),
+            shards: self.env.first_shards.clone(),
             start_limit: Duration::from_secs(20),
             term_floors: Default::default(),
         }

@@ -25,7 +25,7 @@ use super::changes::{FIFO_QUEUES, FifoStep, KEYS, Observations, fifo_queue};
 use super::clients::{Client, QUEUE};
 use super::clock::{NodeClock, Time};
 use super::delivery_worker::{ORDERED_TARGETS, Receiver};
-use super::history::History;
+use super::history::{Acked, History};
 use super::injected_faults::InjectedBug;
 use super::invariants;
 use super::nemesis::{CALM, Fault, Nemesis, facts, groups};
@@ -39,6 +39,8 @@ use super::stalls::{self, StagedStall};
 pub(crate) const ORDERED_SEED: u64 = 6;
 /// The same for changes of rules over a backlog, FIFO queues, and faults of single links.
 pub(crate) const CHANGES_SEED: u64 = 7;
+/// The same for a growth under ordered puts, except in the seeds with changes.
+pub(crate) const GROWTH_SEED: u64 = 11;
 
 /// The parameters derived from a seed.
 #[derive(Debug, Clone)]
@@ -47,6 +49,8 @@ pub(crate) struct SimParameters {
     pub(crate) bug: InjectedBug,
     pub(crate) nodes: u64,
     pub(crate) shards: u32,
+    /// The shard groups that are added under load.
+    pub(crate) added_shards: u32,
     pub(crate) faults: usize,
     pub(crate) membership: bool,
     /// Whether faults may overlap.
@@ -75,12 +79,21 @@ impl SimParameters {
             InjectedBug::UnorderedBacklog | InjectedBug::UnreachableIsEmpty => true,
             _ => false,
         };
-        let (keys, least_shards) = if is_ordered { (3, 2) } else { (0, 1) };
+        let grows = bug == InjectedBug::EarlyHandOver
+            || (bug == InjectedBug::Nothing && seed.is_multiple_of(GROWTH_SEED) && !has_changes);
+        let (keys, least_shards) = if grows {
+            (6, 1)
+        } else if is_ordered {
+            (3, 2)
+        } else {
+            (0, 1)
+        };
         Self {
             seed,
             bug,
             nodes: if rng.per_mille(200) { 5 } else { 3 },
             shards: u32::try_from(rng.within(least_shards, 3)).unwrap(),
+            added_shards: if grows { 2 } else { 0 },
             faults: usize::try_from(rng.within(5, 11)).unwrap(),
             membership: rng.per_mille(250),
             overlap: rng.per_mille(500),
@@ -104,6 +117,8 @@ pub(crate) struct Report {
     pub(crate) delivered_in_order: usize,
     /// Events with a key that were answered more than once.
     pub(crate) repeated: usize,
+    /// Events with a key that an added group has stored.
+    pub(crate) moved: usize,
     /// The messages that were deleted from FIFO queues.
     pub(crate) fifo_messages: usize,
     /// Whether a node has said that it cannot reach a group.
@@ -124,6 +139,7 @@ impl Report {
             delivered: 0,
             delivered_in_order: 0,
             repeated: 0,
+            moved: 0,
             fifo_messages: 0,
             had_unreachable_group: false,
             simulated_ms: 0,
@@ -216,7 +232,8 @@ async fn play(shape: SimParameters) -> Report {
         network,
         copies: Arc::default(),
         receiver: receiver.clone(),
-        shards: shards.clone(),
+        shards: (1..=shape.shards + shape.added_shards).map(GroupId).collect(),
+        first_shards: shards.clone(),
         bug: shape.bug,
         leads: Arc::new(LeaderHistory::default()),
         has_changes: shape.has_changes,
@@ -259,6 +276,10 @@ async fn play(shape: SimParameters) -> Report {
         delivered: sim.receiver.all().len(),
         delivered_in_order: in_order.len(),
         repeated: ordered.iter().filter(|put| put.answers.len() > 1).count(),
+        moved: ordered
+            .iter()
+            .filter(|put| matches!(put.answers.last(), Some((_, Acked::Yes(group, _))) if group.0 > shape.shards))
+            .count(),
         simulated_ms: time.ms(),
         hash: sim.history.hash(),
         lines: sim.history.lines(),
@@ -277,7 +298,7 @@ async fn form(sim: &SimState, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, S
         incarnation: 7,
         partition: "aws".to_owned(),
         region: "us-east-1".to_owned(),
-        groups: sim.env.shards.iter().map(|group| group.0).collect(),
+        groups: sim.env.first_shards.iter().map(|group| group.0).collect(),
         quotas: Some(Quotas {
             account_buses: 100,
             bus_rules: 100,
@@ -305,7 +326,7 @@ async fn form(sim: &SimState, nemesis: Nemesis, nodes: u64) -> Result<Nemesis, S
     for _ in 1..nodes {
         nemesis.join().await.map_err(|why| format!("a node could not join: {why}"))?;
     }
-    until(sim, HEALING_LIMIT_MS, || unformed(sim)).await?;
+    until(sim, HEALING_LIMIT_MS, || unformed(sim, &sim.env.first_shards)).await?;
     Ok(nemesis)
 }
 
@@ -321,10 +342,14 @@ async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParamete
     }
     for key in 1..=shape.keys {
         let producer = Client { number: 10 + u64::from(key), rng: sim.client.rng.fork(), ..sim.client.clone() };
-        clients.push(tokio::spawn(producer.produce_in_order(key)));
+        clients.push(tokio::spawn(producer.produce_in_order(key, shape.added_shards > 0)));
+    }
+    if shape.added_shards > 0 {
+        let operator = Client { rng: sim.client.rng.fork(), ..sim.client.clone() };
+        tokio::spawn(operator.grow(shape.shards + shape.added_shards));
     }
     let consumer = Client { number: 9, rng: sim.client.rng.fork(), ..sim.client.clone() };
-    let consumer = tokio::spawn(consumer.consume());
+    let consumer = tokio::spawn(consumer.consume(sim.env.shards.clone()));
     let mut wrong = Vec::new();
     if let Some(stall) = &shape.stall {
         wrong = stalls::stage(sim, stall).await;
@@ -338,14 +363,14 @@ async fn run_workload(sim: &SimState, nemesis: &mut Nemesis, shape: &SimParamete
     }
     nemesis.heal().await;
     sim.history.line("healed");
-    let rested = until(sim, HEALING_LIMIT_MS, || unformed(sim).or_else(|| unsettled(sim))).await;
+    let rested = until(sim, HEALING_LIMIT_MS, || unformed(sim, &sim.env.shards).or_else(|| unsettled(sim))).await;
     wrong.extend(rested.err().map(|why| format!("I10: {why}")));
     sim.client.over.store(true, Ordering::Release);
     let _ = consumer.await;
     if wrong.is_empty() {
         // Let in-flight replication and leadership transfers finish.
         tokio::time::sleep(Duration::from_secs(3)).await;
-        let whole = || unformed(sim).or_else(|| invariants::behind(sim));
+        let whole = || unformed(sim, &sim.env.shards).or_else(|| invariants::behind(sim));
         let formed = until(sim, HEALING_LIMIT_MS, whole).await;
         wrong.extend(formed.err().map(|why| format!("I10: {why}")));
     }
@@ -386,7 +411,7 @@ async fn until(sim: &SimState, limit_ms: u64, mut left: impl FnMut() -> Option<S
 }
 
 /// Returns how the groups differ from the control group's desired placement, if they do.
-fn unformed(sim: &SimState) -> Option<String> {
+fn unformed(sim: &SimState, shards: &[GroupId]) -> Option<String> {
     let nodes = sim.client.nodes.lock();
     let running: Vec<_> =
         nodes.iter().filter_map(|node| node.running.as_ref().map(|running| (node.id, running))).collect();
@@ -403,7 +428,7 @@ fn unformed(sim: &SimState) -> Option<String> {
     if let Some(row) = state.nodes.values().find(|row| matches!(row.state(), NodeState::Joining | NodeState::Leaving)) {
         return Some(format!("node {} is {:?}", row.id, row.state()));
     }
-    for group in groups(&sim.env.shards) {
+    for group in groups(shards) {
         let Some((_, led)) = states.iter().find(|(_, state)| state.group == group.0 && state.leads) else {
             return Some(format!("{group} has no leader"));
         };

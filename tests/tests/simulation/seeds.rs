@@ -5,7 +5,7 @@ use std::thread::available_parallelism;
 
 use super::campaign::{campaign, run_all};
 use super::injected_faults::{INJECTED_BUGS, InjectedBug};
-use super::run::{CHANGES_SEED, ORDERED_SEED, Report, simulate};
+use super::run::{CHANGES_SEED, GROWTH_SEED, ORDERED_SEED, Report, simulate};
 
 /// Regression seeds that failed in the past.
 const REGRESSION_SEEDS: [u64; 9] = [322, 1_010, 1_028, 1_228, 1_484, 1_541, 1_917, 2_086, 2_758];
@@ -164,6 +164,20 @@ fn events_of_a_key_are_stored_once_and_delivered_in_order() {
 fn found_by(bug: InjectedBug, check: &str, within: u64) {
     let is_found = |seed| simulate(seed, bug).wrong.iter().any(|wrong| wrong.starts_with(check));
     assert!((1..=within).any(is_found), "`{check}` did not find {bug:?} in {within} seeds");
+}
+
+#[test]
+fn keys_keep_their_order_and_tokens_while_groups_are_added() {
+    let seeds: u64 = if bascule_tests::is_long() { 6 } else { 2 };
+    for number in 1..=seeds {
+        let report = simulate(number * GROWTH_SEED, InjectedBug::Nothing);
+        assert!(report.wrong.is_empty() && report.moved > 0, "{} moved: {}", report.moved, describe(&report));
+    }
+}
+
+#[test]
+fn an_early_hand_over_of_a_slot_is_found() {
+    found_by(InjectedBug::EarlyHandOver, "key order", 20);
 }
 
 #[test]

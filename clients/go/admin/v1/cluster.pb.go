@@ -1408,8 +1408,12 @@ type DescribeClusterResponse struct {
 	// How far the time of a group that the responding node leads is ahead of that node's clock, at most. A group's time
 	// never goes back, so it stays ahead for a while after a clock that was ahead is corrected.
 	TimeAheadSeconds uint64 `protobuf:"varint,35,opt,name=time_ahead_seconds,json=timeAheadSeconds,proto3" json:"time_ahead_seconds,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How many shard groups there are, and how many there will be.
+	Growth *Growth `protobuf:"bytes,36,opt,name=growth,proto3" json:"growth,omitempty"`
+	// The stages of nodes that have been near their limit for much of the last minute, ordered by node id.
+	NearLimits    []*NearLimit `protobuf:"bytes,37,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
@@ -1561,6 +1565,296 @@ func (x *DescribeClusterResponse) GetTimeAheadSeconds() uint64 {
 	return 0
 }
 
+func (x *DescribeClusterResponse) GetGrowth() *Growth {
+	if x != nil {
+		return x.Growth
+	}
+	return nil
+}
+
+func (x *DescribeClusterResponse) GetNearLimits() []*NearLimit {
+	if x != nil {
+		return x.NearLimits
+	}
+	return nil
+}
+
+// The numbers of shard groups. A growth has ended when each count is as wanted, and no slot is moving.
+type Growth struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The shard groups that take events.
+	GroupCount uint32 `protobuf:"varint,1,opt,name=group_count,json=groupCount,proto3" json:"group_count,omitempty"`
+	// The same, with those that are being added.
+	WantedGroupCount uint32 `protobuf:"varint,2,opt,name=wanted_group_count,json=wantedGroupCount,proto3" json:"wanted_group_count,omitempty"`
+	// The key groups: those that have, or are getting, a share of the ordering keys and client tokens.
+	KeyGroupCount uint32 `protobuf:"varint,3,opt,name=key_group_count,json=keyGroupCount,proto3" json:"key_group_count,omitempty"`
+	// How many key groups there will be.
+	WantedKeyGroupCount uint32 `protobuf:"varint,4,opt,name=wanted_key_group_count,json=wantedKeyGroupCount,proto3" json:"wanted_key_group_count,omitempty"`
+	// How many of the 1,024 slots of keys and tokens have not finished moving to another group. A slot has finished when
+	// none of its events waits in the old group, and its tokens there have expired.
+	MovingSlotCount uint32 `protobuf:"varint,5,opt,name=moving_slot_count,json=movingSlotCount,proto3" json:"moving_slot_count,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Growth) Reset() {
+	*x = Growth{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Growth) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Growth) ProtoMessage() {}
+
+func (x *Growth) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Growth.ProtoReflect.Descriptor instead.
+func (*Growth) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *Growth) GetGroupCount() uint32 {
+	if x != nil {
+		return x.GroupCount
+	}
+	return 0
+}
+
+func (x *Growth) GetWantedGroupCount() uint32 {
+	if x != nil {
+		return x.WantedGroupCount
+	}
+	return 0
+}
+
+func (x *Growth) GetKeyGroupCount() uint32 {
+	if x != nil {
+		return x.KeyGroupCount
+	}
+	return 0
+}
+
+func (x *Growth) GetWantedKeyGroupCount() uint32 {
+	if x != nil {
+		return x.WantedKeyGroupCount
+	}
+	return 0
+}
+
+func (x *Growth) GetMovingSlotCount() uint32 {
+	if x != nil {
+		return x.MovingSlotCount
+	}
+	return 0
+}
+
+// A stage of a node that cannot take many more events.
+type NearLimit struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// `processor`, `storage`, `delivery` or `replication`. More may be added.
+	Stage string `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`
+	// The name of the stage's shard group, if it belongs to one.
+	Group         string `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NearLimit) Reset() {
+	*x = NearLimit{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NearLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NearLimit) ProtoMessage() {}
+
+func (x *NearLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NearLimit.ProtoReflect.Descriptor instead.
+func (*NearLimit) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *NearLimit) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *NearLimit) GetStage() string {
+	if x != nil {
+		return x.Stage
+	}
+	return ""
+}
+
+func (x *NearLimit) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+// How far to grow. At least one count must be set.
+type GrowClusterRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The number of shard groups, from the current number to 256; 0 leaves it as it is.
+	GroupCount uint32 `protobuf:"varint,1,opt,name=group_count,json=groupCount,proto3" json:"group_count,omitempty"`
+	// The number of key groups, from the current number to that of shard groups. With 0, the cluster has three for every
+	// three nodes. More of them deliver more ordered events at once, but make a call with many keys slower.
+	KeyGroupCount uint32 `protobuf:"varint,2,opt,name=key_group_count,json=keyGroupCount,proto3" json:"key_group_count,omitempty"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrowClusterRequest) Reset() {
+	*x = GrowClusterRequest{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrowClusterRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrowClusterRequest) ProtoMessage() {}
+
+func (x *GrowClusterRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrowClusterRequest.ProtoReflect.Descriptor instead.
+func (*GrowClusterRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GrowClusterRequest) GetGroupCount() uint32 {
+	if x != nil {
+		return x.GroupCount
+	}
+	return 0
+}
+
+func (x *GrowClusterRequest) GetKeyGroupCount() uint32 {
+	if x != nil {
+		return x.KeyGroupCount
+	}
+	return 0
+}
+
+func (x *GrowClusterRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *GrowClusterRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The growth has begun.
+type GrowClusterResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The numbers of groups; unchanged after a dry run.
+	Growth *Growth `protobuf:"bytes,1,opt,name=growth,proto3" json:"growth,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GrowClusterResponse) Reset() {
+	*x = GrowClusterResponse{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GrowClusterResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GrowClusterResponse) ProtoMessage() {}
+
+func (x *GrowClusterResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GrowClusterResponse.ProtoReflect.Descriptor instead.
+func (*GrowClusterResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *GrowClusterResponse) GetGrowth() *Growth {
+	if x != nil {
+		return x.Growth
+	}
+	return nil
+}
+
+func (x *GrowClusterResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
 // A link to another region that is down or missing.
 type DownLink struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1576,7 +1870,7 @@ type DownLink struct {
 
 func (x *DownLink) Reset() {
 	*x = DownLink{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1882,7 @@ func (x *DownLink) String() string {
 func (*DownLink) ProtoMessage() {}
 
 func (x *DownLink) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1895,7 @@ func (x *DownLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownLink.ProtoReflect.Descriptor instead.
 func (*DownLink) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DownLink) GetRegion() string {
@@ -1667,7 +1961,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1973,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1986,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ScheduledBackups) GetLocation() string {
@@ -1785,7 +2079,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +2091,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +2104,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *NodeStorage) GetNodeId() uint64 {
@@ -1879,7 +2173,7 @@ type IncompleteArchive struct {
 
 func (x *IncompleteArchive) Reset() {
 	*x = IncompleteArchive{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1891,7 +2185,7 @@ func (x *IncompleteArchive) String() string {
 func (*IncompleteArchive) ProtoMessage() {}
 
 func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1904,7 +2198,7 @@ func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteArchive.ProtoReflect.Descriptor instead.
 func (*IncompleteArchive) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *IncompleteArchive) GetArchiveArn() string {
@@ -1958,7 +2252,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2264,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2277,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Upgrade) GetLevel() uint32 {
@@ -2048,7 +2342,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2354,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2367,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinishUpgradeRequest) GetRequestId() string {
@@ -2103,7 +2397,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2115,7 +2409,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2128,7 +2422,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -2160,7 +2454,7 @@ type ListUpgradeChangesRequest struct {
 
 func (x *ListUpgradeChangesRequest) Reset() {
 	*x = ListUpgradeChangesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2466,7 @@ func (x *ListUpgradeChangesRequest) String() string {
 func (*ListUpgradeChangesRequest) ProtoMessage() {}
 
 func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2479,7 @@ func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListUpgradeChangesRequest) GetPageSize() uint32 {
@@ -2225,7 +2519,7 @@ type ListUpgradeChangesResponse struct {
 
 func (x *ListUpgradeChangesResponse) Reset() {
 	*x = ListUpgradeChangesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2531,7 @@ func (x *ListUpgradeChangesResponse) String() string {
 func (*ListUpgradeChangesResponse) ProtoMessage() {}
 
 func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2544,7 @@ func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
@@ -2289,7 +2583,7 @@ type OutcomeChange struct {
 
 func (x *OutcomeChange) Reset() {
 	*x = OutcomeChange{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2301,7 +2595,7 @@ func (x *OutcomeChange) String() string {
 func (*OutcomeChange) ProtoMessage() {}
 
 func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2314,7 +2608,7 @@ func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeChange.ProtoReflect.Descriptor instead.
 func (*OutcomeChange) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *OutcomeChange) GetArn() string {
@@ -2347,7 +2641,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2359,7 +2653,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2372,7 +2666,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 // The upgrade is held.
@@ -2386,7 +2680,7 @@ type HoldUpgradeResponse struct {
 
 func (x *HoldUpgradeResponse) Reset() {
 	*x = HoldUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2692,7 @@ func (x *HoldUpgradeResponse) String() string {
 func (*HoldUpgradeResponse) ProtoMessage() {}
 
 func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2705,7 @@ func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *HoldUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2430,7 +2724,7 @@ type ResumeUpgradeRequest struct {
 
 func (x *ResumeUpgradeRequest) Reset() {
 	*x = ResumeUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2736,7 @@ func (x *ResumeUpgradeRequest) String() string {
 func (*ResumeUpgradeRequest) ProtoMessage() {}
 
 func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2749,7 @@ func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 // The upgrade is resumed.
@@ -2469,7 +2763,7 @@ type ResumeUpgradeResponse struct {
 
 func (x *ResumeUpgradeResponse) Reset() {
 	*x = ResumeUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2481,7 +2775,7 @@ func (x *ResumeUpgradeResponse) String() string {
 func (*ResumeUpgradeResponse) ProtoMessage() {}
 
 func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2494,7 +2788,7 @@ func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ResumeUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2523,7 +2817,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2535,7 +2829,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2548,7 +2842,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *NodeDisk) GetNodeId() uint64 {
@@ -2603,7 +2897,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2615,7 +2909,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2628,7 +2922,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListNodesRequest) GetIncludeGone() bool {
@@ -2672,7 +2966,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2978,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2991,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -2733,7 +3027,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2745,7 +3039,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2758,7 +3052,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *JoinToken) GetId() string {
@@ -2813,7 +3107,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +3119,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +3132,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateJoinTokenRequest) GetZone() string {
@@ -2885,7 +3179,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2897,7 +3191,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2910,7 +3204,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *CreateJoinTokenResponse) GetJoinToken() *JoinToken {
@@ -2949,7 +3243,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3255,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3268,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListJoinTokensRequest) GetPageSize() uint32 {
@@ -3011,7 +3305,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3023,7 +3317,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3036,7 +3330,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListJoinTokensResponse) GetJoinTokens() []*JoinToken {
@@ -3068,7 +3362,7 @@ type DeleteJoinTokenRequest struct {
 
 func (x *DeleteJoinTokenRequest) Reset() {
 	*x = DeleteJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3080,7 +3374,7 @@ func (x *DeleteJoinTokenRequest) String() string {
 func (*DeleteJoinTokenRequest) ProtoMessage() {}
 
 func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3093,7 +3387,7 @@ func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *DeleteJoinTokenRequest) GetTokenId() string {
@@ -3128,7 +3422,7 @@ type DeleteJoinTokenResponse struct {
 
 func (x *DeleteJoinTokenResponse) Reset() {
 	*x = DeleteJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3140,7 +3434,7 @@ func (x *DeleteJoinTokenResponse) String() string {
 func (*DeleteJoinTokenResponse) ProtoMessage() {}
 
 func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3153,7 +3447,7 @@ func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *DeleteJoinTokenResponse) GetControlIndex() uint64 {
@@ -3178,7 +3472,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3190,7 +3484,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3203,7 +3497,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DrainNodeRequest) GetNodeId() uint64 {
@@ -3242,7 +3536,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3254,7 +3548,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3267,7 +3561,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DrainNodeResponse) GetNode() *Node {
@@ -3306,7 +3600,7 @@ type ResumeNodeRequest struct {
 
 func (x *ResumeNodeRequest) Reset() {
 	*x = ResumeNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3318,7 +3612,7 @@ func (x *ResumeNodeRequest) String() string {
 func (*ResumeNodeRequest) ProtoMessage() {}
 
 func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3331,7 +3625,7 @@ func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ResumeNodeRequest) GetNodeId() uint64 {
@@ -3370,7 +3664,7 @@ type ResumeNodeResponse struct {
 
 func (x *ResumeNodeResponse) Reset() {
 	*x = ResumeNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3382,7 +3676,7 @@ func (x *ResumeNodeResponse) String() string {
 func (*ResumeNodeResponse) ProtoMessage() {}
 
 func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3395,7 +3689,7 @@ func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResumeNodeResponse) GetNode() *Node {
@@ -3437,7 +3731,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3743,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3756,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -3510,7 +3804,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3816,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3829,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -3577,7 +3871,7 @@ type CanStopNodeRequest struct {
 
 func (x *CanStopNodeRequest) Reset() {
 	*x = CanStopNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3589,7 +3883,7 @@ func (x *CanStopNodeRequest) String() string {
 func (*CanStopNodeRequest) ProtoMessage() {}
 
 func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3602,7 +3896,7 @@ func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeRequest.ProtoReflect.Descriptor instead.
 func (*CanStopNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CanStopNodeRequest) GetNodeId() uint64 {
@@ -3627,7 +3921,7 @@ type CanStopNodeResponse struct {
 
 func (x *CanStopNodeResponse) Reset() {
 	*x = CanStopNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3639,7 +3933,7 @@ func (x *CanStopNodeResponse) String() string {
 func (*CanStopNodeResponse) ProtoMessage() {}
 
 func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3652,7 +3946,7 @@ func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeResponse.ProtoReflect.Descriptor instead.
 func (*CanStopNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *CanStopNodeResponse) GetCanStop() bool {
@@ -3778,7 +4072,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xb2\a\n" +
+	"\x16DescribeClusterRequest\"\xa2\b\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -3799,8 +4093,32 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\abackups\x18! \x01(\v2\".bascule.admin.v1.ScheduledBackupsR\abackups\x129\n" +
 	"\n" +
 	"down_links\x18\" \x03(\v2\x1a.bascule.admin.v1.DownLinkR\tdownLinks\x122\n" +
-	"\x12time_ahead_seconds\x18# \x01(\x04B\x04\xd8\xc1\x18\x01R\x10timeAheadSecondsB\x13\n" +
-	"\x11_accepts_old_keys\"i\n" +
+	"\x12time_ahead_seconds\x18# \x01(\x04B\x04\xd8\xc1\x18\x01R\x10timeAheadSeconds\x120\n" +
+	"\x06growth\x18$ \x01(\v2\x18.bascule.admin.v1.GrowthR\x06growth\x12<\n" +
+	"\vnear_limits\x18% \x03(\v2\x1b.bascule.admin.v1.NearLimitR\n" +
+	"nearLimitsB\x13\n" +
+	"\x11_accepts_old_keys\"\xe0\x01\n" +
+	"\x06Growth\x12\x1f\n" +
+	"\vgroup_count\x18\x01 \x01(\rR\n" +
+	"groupCount\x12,\n" +
+	"\x12wanted_group_count\x18\x02 \x01(\rR\x10wantedGroupCount\x12&\n" +
+	"\x0fkey_group_count\x18\x03 \x01(\rR\rkeyGroupCount\x123\n" +
+	"\x16wanted_key_group_count\x18\x04 \x01(\rR\x13wantedKeyGroupCount\x12*\n" +
+	"\x11moving_slot_count\x18\x05 \x01(\rR\x0fmovingSlotCount\"P\n" +
+	"\tNearLimit\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
+	"\x05stage\x18\x02 \x01(\tR\x05stage\x12\x14\n" +
+	"\x05group\x18\x03 \x01(\tR\x05group\"\xbd\x01\n" +
+	"\x12GrowClusterRequest\x12%\n" +
+	"\vgroup_count\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01R\n" +
+	"groupCount\x12,\n" +
+	"\x0fkey_group_count\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\rkeyGroupCount\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"l\n" +
+	"\x13GrowClusterResponse\x120\n" +
+	"\x06growth\x18\x01 \x01(\v2\x18.bascule.admin.v1.GrowthR\x06growth\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"i\n" +
 	"\bDownLink\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12%\n" +
 	"\x0epending_events\x18\x02 \x01(\x04R\rpendingEvents\x12\x1e\n" +
@@ -3983,7 +4301,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x10DISK_STAGE_AMPLE\x10\x01\x12\x12\n" +
 	"\x0eDISK_STAGE_LOW\x10\x02\x12\x17\n" +
 	"\x13DISK_STAGE_REFUSING\x10\x03\x12\x15\n" +
-	"\x11DISK_STAGE_PAUSED\x10\x042\xeb\v\n" +
+	"\x11DISK_STAGE_PAUSED\x10\x042\xc7\f\n" +
 	"\aCluster\x12f\n" +
 	"\x0fDescribeCluster\x12(.bascule.admin.v1.DescribeClusterRequest\x1a).bascule.admin.v1.DescribeClusterResponse\x12~\n" +
 	"\x17DescribeClusterSettings\x120.bascule.admin.v1.DescribeClusterSettingsRequest\x1a1.bascule.admin.v1.DescribeClusterSettingsResponse\x12x\n" +
@@ -3997,7 +4315,8 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"ResumeNode\x12#.bascule.admin.v1.ResumeNodeRequest\x1a$.bascule.admin.v1.ResumeNodeResponse\x12W\n" +
 	"\n" +
 	"RemoveNode\x12#.bascule.admin.v1.RemoveNodeRequest\x1a$.bascule.admin.v1.RemoveNodeResponse\x12Z\n" +
-	"\vCanStopNode\x12$.bascule.admin.v1.CanStopNodeRequest\x1a%.bascule.admin.v1.CanStopNodeResponse\x12`\n" +
+	"\vCanStopNode\x12$.bascule.admin.v1.CanStopNodeRequest\x1a%.bascule.admin.v1.CanStopNodeResponse\x12Z\n" +
+	"\vGrowCluster\x12$.bascule.admin.v1.GrowClusterRequest\x1a%.bascule.admin.v1.GrowClusterResponse\x12`\n" +
 	"\rFinishUpgrade\x12&.bascule.admin.v1.FinishUpgradeRequest\x1a'.bascule.admin.v1.FinishUpgradeResponse\x12Z\n" +
 	"\vHoldUpgrade\x12$.bascule.admin.v1.HoldUpgradeRequest\x1a%.bascule.admin.v1.HoldUpgradeResponse\x12`\n" +
 	"\rResumeUpgrade\x12&.bascule.admin.v1.ResumeUpgradeRequest\x1a'.bascule.admin.v1.ResumeUpgradeResponse\x12o\n" +
@@ -4016,7 +4335,7 @@ func file_bascule_admin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                          // 0: bascule.admin.v1.NodeState
 	(PlanAction)(0),                         // 1: bascule.admin.v1.PlanAction
@@ -4037,123 +4356,132 @@ var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(*EndingCertificate)(nil),               // 16: bascule.admin.v1.EndingCertificate
 	(*DescribeClusterRequest)(nil),          // 17: bascule.admin.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),         // 18: bascule.admin.v1.DescribeClusterResponse
-	(*DownLink)(nil),                        // 19: bascule.admin.v1.DownLink
-	(*ScheduledBackups)(nil),                // 20: bascule.admin.v1.ScheduledBackups
-	(*NodeStorage)(nil),                     // 21: bascule.admin.v1.NodeStorage
-	(*IncompleteArchive)(nil),               // 22: bascule.admin.v1.IncompleteArchive
-	(*Upgrade)(nil),                         // 23: bascule.admin.v1.Upgrade
-	(*FinishUpgradeRequest)(nil),            // 24: bascule.admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),           // 25: bascule.admin.v1.FinishUpgradeResponse
-	(*ListUpgradeChangesRequest)(nil),       // 26: bascule.admin.v1.ListUpgradeChangesRequest
-	(*ListUpgradeChangesResponse)(nil),      // 27: bascule.admin.v1.ListUpgradeChangesResponse
-	(*OutcomeChange)(nil),                   // 28: bascule.admin.v1.OutcomeChange
-	(*HoldUpgradeRequest)(nil),              // 29: bascule.admin.v1.HoldUpgradeRequest
-	(*HoldUpgradeResponse)(nil),             // 30: bascule.admin.v1.HoldUpgradeResponse
-	(*ResumeUpgradeRequest)(nil),            // 31: bascule.admin.v1.ResumeUpgradeRequest
-	(*ResumeUpgradeResponse)(nil),           // 32: bascule.admin.v1.ResumeUpgradeResponse
-	(*NodeDisk)(nil),                        // 33: bascule.admin.v1.NodeDisk
-	(*ListNodesRequest)(nil),                // 34: bascule.admin.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),               // 35: bascule.admin.v1.ListNodesResponse
-	(*JoinToken)(nil),                       // 36: bascule.admin.v1.JoinToken
-	(*CreateJoinTokenRequest)(nil),          // 37: bascule.admin.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),         // 38: bascule.admin.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),           // 39: bascule.admin.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),          // 40: bascule.admin.v1.ListJoinTokensResponse
-	(*DeleteJoinTokenRequest)(nil),          // 41: bascule.admin.v1.DeleteJoinTokenRequest
-	(*DeleteJoinTokenResponse)(nil),         // 42: bascule.admin.v1.DeleteJoinTokenResponse
-	(*DrainNodeRequest)(nil),                // 43: bascule.admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),               // 44: bascule.admin.v1.DrainNodeResponse
-	(*ResumeNodeRequest)(nil),               // 45: bascule.admin.v1.ResumeNodeRequest
-	(*ResumeNodeResponse)(nil),              // 46: bascule.admin.v1.ResumeNodeResponse
-	(*RemoveNodeRequest)(nil),               // 47: bascule.admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 48: bascule.admin.v1.RemoveNodeResponse
-	(*CanStopNodeRequest)(nil),              // 49: bascule.admin.v1.CanStopNodeRequest
-	(*CanStopNodeResponse)(nil),             // 50: bascule.admin.v1.CanStopNodeResponse
-	(*timestamppb.Timestamp)(nil),           // 51: google.protobuf.Timestamp
-	(*v1.ArchiveGap)(nil),                   // 52: bascule.v1.ArchiveGap
-	(*v1.Warning)(nil),                      // 53: bascule.v1.Warning
+	(*Growth)(nil),                          // 19: bascule.admin.v1.Growth
+	(*NearLimit)(nil),                       // 20: bascule.admin.v1.NearLimit
+	(*GrowClusterRequest)(nil),              // 21: bascule.admin.v1.GrowClusterRequest
+	(*GrowClusterResponse)(nil),             // 22: bascule.admin.v1.GrowClusterResponse
+	(*DownLink)(nil),                        // 23: bascule.admin.v1.DownLink
+	(*ScheduledBackups)(nil),                // 24: bascule.admin.v1.ScheduledBackups
+	(*NodeStorage)(nil),                     // 25: bascule.admin.v1.NodeStorage
+	(*IncompleteArchive)(nil),               // 26: bascule.admin.v1.IncompleteArchive
+	(*Upgrade)(nil),                         // 27: bascule.admin.v1.Upgrade
+	(*FinishUpgradeRequest)(nil),            // 28: bascule.admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),           // 29: bascule.admin.v1.FinishUpgradeResponse
+	(*ListUpgradeChangesRequest)(nil),       // 30: bascule.admin.v1.ListUpgradeChangesRequest
+	(*ListUpgradeChangesResponse)(nil),      // 31: bascule.admin.v1.ListUpgradeChangesResponse
+	(*OutcomeChange)(nil),                   // 32: bascule.admin.v1.OutcomeChange
+	(*HoldUpgradeRequest)(nil),              // 33: bascule.admin.v1.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),             // 34: bascule.admin.v1.HoldUpgradeResponse
+	(*ResumeUpgradeRequest)(nil),            // 35: bascule.admin.v1.ResumeUpgradeRequest
+	(*ResumeUpgradeResponse)(nil),           // 36: bascule.admin.v1.ResumeUpgradeResponse
+	(*NodeDisk)(nil),                        // 37: bascule.admin.v1.NodeDisk
+	(*ListNodesRequest)(nil),                // 38: bascule.admin.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),               // 39: bascule.admin.v1.ListNodesResponse
+	(*JoinToken)(nil),                       // 40: bascule.admin.v1.JoinToken
+	(*CreateJoinTokenRequest)(nil),          // 41: bascule.admin.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),         // 42: bascule.admin.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),           // 43: bascule.admin.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),          // 44: bascule.admin.v1.ListJoinTokensResponse
+	(*DeleteJoinTokenRequest)(nil),          // 45: bascule.admin.v1.DeleteJoinTokenRequest
+	(*DeleteJoinTokenResponse)(nil),         // 46: bascule.admin.v1.DeleteJoinTokenResponse
+	(*DrainNodeRequest)(nil),                // 47: bascule.admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),               // 48: bascule.admin.v1.DrainNodeResponse
+	(*ResumeNodeRequest)(nil),               // 49: bascule.admin.v1.ResumeNodeRequest
+	(*ResumeNodeResponse)(nil),              // 50: bascule.admin.v1.ResumeNodeResponse
+	(*RemoveNodeRequest)(nil),               // 51: bascule.admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 52: bascule.admin.v1.RemoveNodeResponse
+	(*CanStopNodeRequest)(nil),              // 53: bascule.admin.v1.CanStopNodeRequest
+	(*CanStopNodeResponse)(nil),             // 54: bascule.admin.v1.CanStopNodeResponse
+	(*timestamppb.Timestamp)(nil),           // 55: google.protobuf.Timestamp
+	(*v1.ArchiveGap)(nil),                   // 56: bascule.v1.ArchiveGap
+	(*v1.Warning)(nil),                      // 57: bascule.v1.Warning
 }
 var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: bascule.admin.v1.DescribeClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	4,  // 1: bascule.admin.v1.UpdateClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	0,  // 2: bascule.admin.v1.Node.state:type_name -> bascule.admin.v1.NodeState
-	51, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
-	51, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
+	55, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
+	55, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
 	9,  // 5: bascule.admin.v1.NodeSight.node:type_name -> bascule.admin.v1.Node
-	51, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
+	55, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
 	11, // 7: bascule.admin.v1.Group.replicas:type_name -> bascule.admin.v1.GroupReplica
 	1,  // 8: bascule.admin.v1.PlanStep.action:type_name -> bascule.admin.v1.PlanAction
 	13, // 9: bascule.admin.v1.Plan.assignments:type_name -> bascule.admin.v1.GroupAssignment
 	14, // 10: bascule.admin.v1.Plan.steps:type_name -> bascule.admin.v1.PlanStep
 	2,  // 11: bascule.admin.v1.EndingCertificate.owner:type_name -> bascule.admin.v1.CertificateOwner
-	51, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
+	55, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
 	10, // 13: bascule.admin.v1.DescribeClusterResponse.nodes:type_name -> bascule.admin.v1.NodeSight
 	12, // 14: bascule.admin.v1.DescribeClusterResponse.groups:type_name -> bascule.admin.v1.Group
-	22, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
+	26, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
 	15, // 16: bascule.admin.v1.DescribeClusterResponse.plan:type_name -> bascule.admin.v1.Plan
-	33, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
-	23, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	37, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
+	27, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
 	16, // 19: bascule.admin.v1.DescribeClusterResponse.ending_certificates:type_name -> bascule.admin.v1.EndingCertificate
-	21, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
-	20, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
-	19, // 22: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
-	51, // 23: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
-	51, // 24: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
-	51, // 25: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
-	52, // 26: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
-	51, // 27: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
-	28, // 28: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	28, // 29: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
-	23, // 30: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	23, // 31: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 32: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 33: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	51, // 34: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	51, // 35: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	36, // 36: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	36, // 37: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 38: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 39: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 40: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 41: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 42: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 43: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	53, // 44: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 45: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 46: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 47: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	34, // 48: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	37, // 49: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	39, // 50: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	41, // 51: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	43, // 52: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	45, // 53: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	47, // 54: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	49, // 55: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	24, // 56: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	29, // 57: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	31, // 58: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	26, // 59: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 60: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 61: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 62: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	35, // 63: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	38, // 64: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	40, // 65: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	42, // 66: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	44, // 67: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	46, // 68: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	48, // 69: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	50, // 70: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	25, // 71: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	30, // 72: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	32, // 73: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	27, // 74: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	60, // [60:75] is the sub-list for method output_type
-	45, // [45:60] is the sub-list for method input_type
-	45, // [45:45] is the sub-list for extension type_name
-	45, // [45:45] is the sub-list for extension extendee
-	0,  // [0:45] is the sub-list for field type_name
+	25, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
+	24, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
+	23, // 22: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
+	19, // 23: bascule.admin.v1.DescribeClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	20, // 24: bascule.admin.v1.DescribeClusterResponse.near_limits:type_name -> bascule.admin.v1.NearLimit
+	19, // 25: bascule.admin.v1.GrowClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	55, // 26: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
+	55, // 27: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
+	55, // 28: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
+	56, // 29: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
+	55, // 30: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
+	32, // 31: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
+	32, // 32: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
+	27, // 33: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	27, // 34: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 35: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 36: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	55, // 37: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	55, // 38: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	40, // 39: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	40, // 40: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 41: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 42: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 43: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 44: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 45: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 46: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	57, // 47: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 48: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 49: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 50: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	38, // 51: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	41, // 52: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	43, // 53: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	45, // 54: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	47, // 55: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	49, // 56: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	51, // 57: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	53, // 58: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	21, // 59: bascule.admin.v1.Cluster.GrowCluster:input_type -> bascule.admin.v1.GrowClusterRequest
+	28, // 60: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	33, // 61: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	35, // 62: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	30, // 63: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 64: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 65: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 66: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	39, // 67: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	42, // 68: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	44, // 69: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	46, // 70: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	48, // 71: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	50, // 72: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	52, // 73: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	54, // 74: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	22, // 75: bascule.admin.v1.Cluster.GrowCluster:output_type -> bascule.admin.v1.GrowClusterResponse
+	29, // 76: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	34, // 77: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	36, // 78: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	31, // 79: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	64, // [64:80] is the sub-list for method output_type
+	48, // [48:64] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }
@@ -4165,14 +4493,14 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_bascule_admin_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[20].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_cluster_proto_rawDesc), len(file_bascule_admin_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   47,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -32,6 +32,7 @@ const (
 	Cluster_ResumeNode_FullMethodName              = "/bascule.admin.v1.Cluster/ResumeNode"
 	Cluster_RemoveNode_FullMethodName              = "/bascule.admin.v1.Cluster/RemoveNode"
 	Cluster_CanStopNode_FullMethodName             = "/bascule.admin.v1.Cluster/CanStopNode"
+	Cluster_GrowCluster_FullMethodName             = "/bascule.admin.v1.Cluster/GrowCluster"
 	Cluster_FinishUpgrade_FullMethodName           = "/bascule.admin.v1.Cluster/FinishUpgrade"
 	Cluster_HoldUpgrade_FullMethodName             = "/bascule.admin.v1.Cluster/HoldUpgrade"
 	Cluster_ResumeUpgrade_FullMethodName           = "/bascule.admin.v1.Cluster/ResumeUpgrade"
@@ -86,6 +87,9 @@ type ClusterClient interface {
 	// ready, being removed, or drained and not yet resumed. A node counts as up only if it sends a heartbeat during the
 	// check, which takes up to two seconds.
 	CanStopNode(ctx context.Context, in *CanStopNodeRequest, opts ...grpc.CallOption) (*CanStopNodeResponse, error)
+	// Adds shard groups, or spreads ordering keys and client tokens over more of them. Neither can be undone. The cluster
+	// does the work in the background; `growth` in `DescribeCluster` shows the progress. Needs feature level 4.
+	GrowCluster(ctx context.Context, in *GrowClusterRequest, opts ...grpc.CallOption) (*GrowClusterResponse, error)
 	// Raises the feature level to the highest that all nodes support, instead of waiting a day for the automatic raise.
 	// Afterwards, nodes with an older build cannot start. Fails with INVALID_STATE if a node runs an older build or does
 	// not respond.
@@ -217,6 +221,16 @@ func (c *clusterClient) CanStopNode(ctx context.Context, in *CanStopNodeRequest,
 	return out, nil
 }
 
+func (c *clusterClient) GrowCluster(ctx context.Context, in *GrowClusterRequest, opts ...grpc.CallOption) (*GrowClusterResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GrowClusterResponse)
+	err := c.cc.Invoke(ctx, Cluster_GrowCluster_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) FinishUpgrade(ctx context.Context, in *FinishUpgradeRequest, opts ...grpc.CallOption) (*FinishUpgradeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FinishUpgradeResponse)
@@ -305,6 +319,9 @@ type ClusterServer interface {
 	// ready, being removed, or drained and not yet resumed. A node counts as up only if it sends a heartbeat during the
 	// check, which takes up to two seconds.
 	CanStopNode(context.Context, *CanStopNodeRequest) (*CanStopNodeResponse, error)
+	// Adds shard groups, or spreads ordering keys and client tokens over more of them. Neither can be undone. The cluster
+	// does the work in the background; `growth` in `DescribeCluster` shows the progress. Needs feature level 4.
+	GrowCluster(context.Context, *GrowClusterRequest) (*GrowClusterResponse, error)
 	// Raises the feature level to the highest that all nodes support, instead of waiting a day for the automatic raise.
 	// Afterwards, nodes with an older build cannot start. Fails with INVALID_STATE if a node runs an older build or does
 	// not respond.
@@ -358,6 +375,9 @@ func (UnimplementedClusterServer) RemoveNode(context.Context, *RemoveNodeRequest
 }
 func (UnimplementedClusterServer) CanStopNode(context.Context, *CanStopNodeRequest) (*CanStopNodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CanStopNode not implemented")
+}
+func (UnimplementedClusterServer) GrowCluster(context.Context, *GrowClusterRequest) (*GrowClusterResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GrowCluster not implemented")
 }
 func (UnimplementedClusterServer) FinishUpgrade(context.Context, *FinishUpgradeRequest) (*FinishUpgradeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FinishUpgrade not implemented")
@@ -590,6 +610,24 @@ func _Cluster_CanStopNode_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_GrowCluster_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GrowClusterRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GrowCluster(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GrowCluster_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GrowCluster(ctx, req.(*GrowClusterRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_FinishUpgrade_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FinishUpgradeRequest)
 	if err := dec(in); err != nil {
@@ -712,6 +750,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CanStopNode",
 			Handler:    _Cluster_CanStopNode_Handler,
+		},
+		{
+			MethodName: "GrowCluster",
+			Handler:    _Cluster_GrowCluster_Handler,
 		},
 		{
 			MethodName: "FinishUpgrade",

@@ -346,6 +346,7 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ResumeNode", true),
             ("RemoveNode", true),
             ("CanStopNode", false),
+            ("GrowCluster", true),
             ("FinishUpgrade", true),
             ("HoldUpgrade", false),
             ("ResumeUpgrade", false),

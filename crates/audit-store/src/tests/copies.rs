@@ -58,8 +58,8 @@ impl Owner {
 
     /// Waits for what the writer does after a sync.
     fn settle(&self) {
-        self.store.rewind(1, 0).unwrap();
-        self.store.rewind(1, 0).unwrap();
+        self.store.rewind(&[(1, 0)]).unwrap();
+        self.store.rewind(&[(1, 0)]).unwrap();
     }
 }
 

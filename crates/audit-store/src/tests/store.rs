@@ -127,7 +127,7 @@ async fn an_entry_is_recorded_once_unless_its_group_is_rewound() {
     {
         let store = start_in(&dir).unwrap();
         store.append_applied(group, index, &mut records.into_iter());
-        store.rewind(group, rewind).unwrap();
+        store.rewind(&[(group, rewind)]).unwrap();
         assert_eq!((store.head(Management).size, store.head(Data).size), (entries, 2 * entries));
     }
     let batch = start_in(&dir).unwrap().read(Management, Filter::default(), 1, 1).await.unwrap();

@@ -168,6 +168,8 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         true => OutputBlock::Line("no problems found".to_owned()),
         false => OutputBlock::Block(wrong.clone()),
     });
+    parts.extend(problems::growth::advice(response).into_iter().map(OutputBlock::Line));
+    parts.extend(response.growth.as_ref().and_then(problems::growth::progress).map(OutputBlock::Line));
     parts.extend(problems::old_keys(response).map(OutputBlock::Line));
     parts.extend(problems::backups::summary(response).map(OutputBlock::Line));
     parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
@@ -199,6 +201,9 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         .record("Plan", response.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
     let json = if response.accepts_old_keys() { json.flag("AcceptsOldKeys", true) } else { json };
     let json = response.backups.iter().fold(json, |json, it| json.record("Backups", Record::of(it)));
+    let json = response.growth.iter().fold(json, |json, it| json.record("Growth", Record::of(it)));
+    let json =
+        json.list("NearLimits", Record::all(&response.near_limits).into_iter().map(RecordValue::Record).collect());
     let json = match &response.upgrade {
         Some(it) => json.record("Upgrade", Record::with_empty_lists(it)),
         // Nodes with an older build do not report upgrades.

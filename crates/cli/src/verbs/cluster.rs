@@ -1,4 +1,5 @@
-//! `bascule cluster`: init, join, status, members, token, drain, resume, restart, upgrade, remove, replace, recover, rotation.
+//! `bascule cluster`: init, join, status, members, token, grow, drain, resume, restart, upgrade, remove, replace,
+//! recover, rotation.
 //!
 //! In: ids of nodes and tokens.
 //! Out: the cluster's status, and the replica moves that a change causes.
@@ -15,6 +16,7 @@ use bascule_cli_io::output::{OutputBlock, cluster};
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod drain;
+pub mod grow;
 pub mod offline;
 pub mod recover;
 pub mod remove;
@@ -56,6 +58,12 @@ pub enum Verb {
     /// Manage the tokens that let new nodes join
     #[command(subcommand)]
     Token(token::Verb),
+    /// Add shard groups, and show the progress until replicas and ordering keys have moved
+    ///
+    /// This cannot be undone. Without a number, the command only shows the progress of an earlier growth. The cluster
+    /// continues if you stop the command.
+    #[command(after_help = "Exit codes: 0 the growth has ended; 1 it continues in the background.")]
+    Grow(grow::Grow),
     /// Prepare a node for shutdown: transfer leadership to other nodes and wait until stopping is safe. The node keeps
     /// its replicas
     ///
@@ -128,6 +136,10 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::Members(it) => Ok(CliOutcome::done(cluster::nodes(&nodes(&ctx.connector.connect().await?, &it).await?))),
         Verb::Settings(it) => settings::run(it, &ctx.connector.connect().await?).await,
         Verb::Token(verb) => token::run(verb, &ctx.connector.connect().await?).await,
+        Verb::Grow(it) => {
+            let client = ctx.connector.connect().await?;
+            Box::pin(grow::run(it, &client, ctx)).await
+        }
         Verb::Drain(it) => Box::pin(drain::run(it, &ctx.connector.connect().await?)).await,
         Verb::Resume(it) => {
             let client = ctx.connector.connect().await?;

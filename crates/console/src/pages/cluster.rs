@@ -33,6 +33,8 @@ fn health(status: &DescribeClusterResponse) -> Markup {
     let zones: BTreeSet<_> = status.nodes.iter().filter_map(|it| Some(&it.node.as_ref()?.zone)).collect();
     html! {
         @for problem in &problems { p.notice.bad { (parts::prose(problem)) } }
+        @for text in problems::growth::advice(status) { p.notice { (parts::prose(&text)) } }
+        @if let Some(text) = status.growth.as_ref().and_then(problems::growth::progress) { p.notice { (text) } }
         @if let Some(text) = problems::old_keys(status) { p.notice { (parts::prose(&text)) } }
         @if let Some(text) = problems::backups::summary(status) { p.notice { (parts::prose(&text)) } }
         @if problems.is_empty() {

@@ -68,7 +68,7 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("node.groups", Count(1, GROUPS_LIMIT_COUNT), Value("12"))
         .unit("groups")
         .applies(Never)
-        .about("The number of shard groups that `init` creates. Cannot be changed later."),
+        .about("The number of shard groups that `init` creates. `bascule cluster grow` adds more; this setting then stays as it is."),
     ConfigKey::new("listen.grpc", Address, Value("127.0.0.1:6470"))
         .about("The listen address of the gRPC API, which always uses mutual TLS. Port 0 picks a free port."),
     ConfigKey::new("listen.aws", Address, Unset).about(

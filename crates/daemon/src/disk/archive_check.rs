@@ -103,20 +103,12 @@ struct ArchiveCheck {
 
 /// Starts the check. Returns once small archives are checked, so that the first call already sees their gaps.
 pub async fn start(
-    shards: Vec<GroupId>,
     tables: &Arc<Database>,
     groups: &Arc<Groups>,
     clock: Arc<dyn Clock>,
     meter: &Meter,
     spawn: Arc<dyn Spawn>,
 ) {
-    let replica = |group| Replica {
-        group,
-        generation: None,
-        checker: ArchiveChecker::default(),
-        reported: ArchiveReport::default(),
-        is_failing: false,
-    };
     let missing = meter
         .u64_gauge("bascule_archive_missing_events")
         .with_description("Events that archives count, but that this node does not store. Above 0, there is a gap.");
@@ -124,7 +116,7 @@ pub async fn start(
         tables: Arc::downgrade(tables),
         groups: Arc::downgrade(groups),
         clock,
-        replicas: shards.into_iter().map(replica).collect(),
+        replicas: VecDeque::new(),
         missing: missing.build(),
     };
     let mut stepped = check.step_on_thread(&*spawn, ARCHIVE_CHECK_START_BYTES).await;
@@ -149,6 +141,8 @@ impl ArchiveCheck {
     /// Reads about `limit_bytes` and publishes the results. Returns how long to pause, or `None` if the node stopped.
     fn step(&mut self, limit_bytes: u64) -> Option<u64> {
         let (tables, now) = (self.tables.upgrade()?, self.clock.boot());
+        let added = self.groups.upgrade()?.shard_ids().into_iter().skip(self.replicas.len());
+        self.replicas.extend(added.map(Replica::new));
         for replica in &mut self.replicas {
             let generation = tables.generation(replica.group).ok();
             if std::mem::replace(&mut replica.generation, generation) != generation {
@@ -175,6 +169,16 @@ impl ArchiveCheck {
 }
 
 impl Replica {
+    fn new(group: GroupId) -> Self {
+        Self {
+            group,
+            generation: None,
+            checker: ArchiveChecker::default(),
+            reported: ArchiveReport::default(),
+            is_failing: false,
+        }
+    }
+
     /// Runs `work` on the group's rows. A failure is logged, unless the previous one was.
     fn with_rows(
         &mut self,

@@ -16,6 +16,7 @@ use bascule_replication::encode;
 use bascule_replication::survivor::StoredReplicas;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::{self, state};
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_storage::audited::AuditedTables;
 use bascule_storage::buffered::BufferedTables;
@@ -122,7 +123,7 @@ impl Databases {
         let OpenDatabases { log: disk, log_damage, tables, stamp } =
             log_format::open(&storage_paths(folder.path()), &terms, identity.begun).map_err(refused)?;
         check_feature_level(&tables, folder)?;
-        let term_floors = term_floors::read(&*disk, identity.groups).map_err(refused)?;
+        let term_floors = term_floors::read(&*disk, SHARD_GROUPS_LIMIT_COUNT).map_err(refused)?;
         // An older build writes no checkpoint after a purge.
         disk.checkpoint().map_err(|error| Error::Disk { why: error.to_string() })?;
         tables.read_level_with(|tables| {
@@ -145,7 +146,7 @@ impl Databases {
         let log = Logs::open(options, &**spawn).map_err(refused)?;
         let audit = open_audit()?;
         if !is_multi_node(&tables) {
-            let continued = audit.continue_after(&log, identity.groups);
+            let continued = audit.continue_after(&log);
             continued.map_err(|error| Error::Disk { why: error.to_string() })?;
         }
         let audited = AuditedTables { below: Arc::clone(&tables), audit: Arc::clone(&audit) as _ };

@@ -15,6 +15,7 @@ use bascule_model::ambient::{PortFuture, Spawn};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_ports::audit::{AppliedRecord, EntryAudit};
 use bascule_ports::log::Log as RaftLog;
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 use bascule_view::store::ViewStore;
 
 use crate::config::settings::AuditConfig;
@@ -73,11 +74,13 @@ impl NodeAudit {
     ///
     /// # Errors
     /// Fails if a log cannot be read or written.
-    pub fn continue_after(&self, raft_log: &dyn RaftLog, shard_groups: u32) -> io::Result<()> {
-        (0..=shard_groups).try_for_each(|group| {
+    pub fn continue_after(&self, raft_log: &dyn RaftLog) -> io::Result<()> {
+        let end = |group: u32| {
             let state = raft_log.state(GroupId(group)).map_err(io::Error::other)?;
-            self.store.rewind(group, state.last.or(state.purged).map_or(0, |(index, _)| index))
-        })
+            Ok((group, state.last.or(state.purged).map_or(0, |(index, _)| index)))
+        };
+        // An older copy also lacks the groups that were added since, and may get them again.
+        self.store.rewind(&(0..=SHARD_GROUPS_LIMIT_COUNT).map(end).collect::<io::Result<Vec<_>>>()?)
     }
 
     /// Stops retrying failed syncs. The affected entries are applied again at the next start.

@@ -13,7 +13,7 @@ use tokio::sync::watch;
 use bascule_model::ambient::{Clock, Entropy, NoEntropy, PortFuture, Spawn, TaskKind};
 use bascule_model::time::{BootMillis, Millis};
 
-use crate::limits::{BLOCKING_LIMIT_THREADS, RAFT_LIMIT_THREADS};
+use crate::limits::BLOCKING_LIMIT_THREADS;
 
 /// The clock and source of randomness that are passed to the other crates.
 #[derive(Clone)]
@@ -35,6 +35,12 @@ impl System {
         let now = clock_gettime(ClockId::Monotonic);
         non_negative(now.tv_sec) * 1_000_000 + non_negative(now.tv_nsec) / 1_000
     }
+}
+
+/// Returns the processor time that all threads of this process have used, in milliseconds.
+#[must_use]
+pub fn processor_time_ms() -> u64 {
+    millis(clock_gettime(ClockId::ProcessCPUTime))
 }
 
 impl Clock for System {
@@ -158,6 +164,10 @@ impl TaskSpawner {
 }
 
 impl Spawn for TaskSpawner {
+    fn threads(&self) -> usize {
+        self.runtime.metrics().num_workers()
+    }
+
     fn spawn(&self, kind: TaskKind, work: PortFuture<'static, ()>) {
         let guard = self.guard(kind);
         self.runtime.spawn(async move {
@@ -243,8 +253,8 @@ pub fn runtime(name: &'static str, threads: Option<usize>) -> std::io::Result<Ru
 /// Returns the Raft runtime's thread count: half the cores, because Raft does about half the work and extra threads add
 /// wake-ups. The minimum is two, so that heartbeats do not wait while a thread writes rows to disk.
 #[must_use]
-pub fn raft_threads() -> usize {
-    thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(2)).clamp(2, RAFT_LIMIT_THREADS)
+pub fn raft_threads(main: &Runtime) -> usize {
+    main.metrics().num_workers().div_ceil(2).max(2)
 }
 
 #[cfg(test)]

@@ -250,7 +250,7 @@ async fn propose(bootstrap: &Bootstrap, services: &BaseServices, kind: Kind) -> 
 
 /// Checks that the control group belongs to the cluster named in the data folder's identity file.
 fn check_same_cluster(folder: &DataDir, identity: &NodeIdentity, row: &Cluster) -> Result<(), Error> {
-    if row.id == identity.cluster && row.groups == identity.shards() && row.scope == identity.scope {
+    if row.id == identity.cluster && row.first_groups() == identity.shards() && row.scope == identity.scope {
         return Ok(());
     }
     let why = "its control group belongs to another cluster".to_owned();

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 use bascule_audit::record::Log;
 use bascule_audit::recorder::{Priority, Recorder};
 use bascule_model::ambient::Clock;
+use bascule_ports::cluster::NearLimit;
 use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::control::NodeState;
-use bascule_statemachine::ports::propose::Propose;
 use bascule_targets::role_tokens::TokenIssuer;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
@@ -37,10 +37,11 @@ struct ReadinessInputs {
     view_store: Weak<ViewStore>,
     token_issuer: Option<Weak<TokenIssuer>>,
     recorder: Arc<dyn Recorder>,
-    shards: usize,
     clock: Arc<dyn Clock>,
     /// What the watchdog has found.
     hang: Option<String>,
+    /// What the load monitor has found. It does not make the node unready.
+    near_limits: Vec<NearLimit>,
 }
 
 /// The readiness state, set by the daemon and read by the admin listener.
@@ -56,11 +57,12 @@ impl Default for Readiness {
 
 impl Readiness {
     /// Marks startup as complete.
-    pub fn serving(&self, services: &BaseServices, shards: usize, clock: Arc<dyn Clock>) {
+    pub fn serving(&self, services: &BaseServices, clock: Arc<dyn Clock>) {
         let (groups, view_store) = (Arc::downgrade(&services.groups), Arc::downgrade(&services.view_store));
         let token_issuer = services.token_issuer.as_ref().map(Arc::downgrade);
         let recorder = Arc::clone(&services.audit.store) as _;
-        let watched = ReadinessInputs { groups, view_store, token_issuer, recorder, shards, clock, hang: None };
+        let watched =
+            ReadinessInputs { groups, view_store, token_issuer, recorder, clock, hang: None, near_limits: Vec::new() };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (LifecyclePhase::Serving, Some(watched));
     }
 
@@ -69,6 +71,19 @@ impl Readiness {
         if let Some(watched) = &mut self.inner.lock().unwrap_or_else(PoisonError::into_inner).1 {
             watched.hang = reason;
         }
+    }
+
+    /// Sets the stages that are near their limit, which peers hear of together with the node's readiness.
+    pub fn set_near_limits(&self, near_limits: Vec<NearLimit>) {
+        if let Some(watched) = &mut self.inner.lock().unwrap_or_else(PoisonError::into_inner).1 {
+            watched.near_limits = near_limits;
+        }
+    }
+
+    /// Returns the stages that are near their limit.
+    pub fn near_limits(&self) -> Vec<NearLimit> {
+        let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
+        inner.1.as_ref().map(|watched| watched.near_limits.clone()).unwrap_or_default()
     }
 
     /// Marks the start of shutdown.
@@ -143,9 +158,10 @@ impl ReadinessInputs {
         if groups.control_leader().is_none() {
             return Err("the control group has no known leader".to_owned());
         }
-        let led = groups.led_groups().len() + groups.remote_groups().len();
-        if led < self.shards {
-            return Err(format!("only {led} of {} shard groups have a known leader", self.shards));
+        let shards = groups.shard_leaders();
+        let led = shards.iter().filter(|(_, leader)| leader.is_some()).count();
+        if led < shards.len() {
+            return Err(format!("only {led} of {} shard groups have a known leader", shards.len()));
         }
         if view_store.current().cluster.is_none() {
             return Err("the cluster state has not been loaded yet".to_owned());

@@ -69,6 +69,8 @@ struct Hang {
 
 struct Watchdog {
     watched: Vec<Watched>,
+    /// How many groups have their work in `watched`.
+    watched_groups: usize,
     limit_checks: u64,
     readiness: Arc<Readiness>,
     suspension: Suspension,
@@ -87,19 +89,12 @@ pub fn start(
     spawn: &dyn Spawn,
 ) {
     output::start(spawn);
-    let mut watched = probes::start(settings, folder, services, spawn);
-    for (group, work) in services.groups.activities() {
-        let apply = format!("applying the entries of {group}");
-        watched.extend([
-            Watched::new("raft_log", "writing the Raft log to disk".to_owned(), WorkKind::Writing, work.log_writes),
-            Watched::new("apply", format!("{apply} to disk"), WorkKind::Writing, work.apply_writes),
-            Watched::new("apply", apply, WorkKind::Computing, work.apply),
-        ]);
-    }
+    let watched = probes::start(settings, folder, services, spawn);
     let limit_ms = HANG_LIMIT_MS.max(settings.timing.election_max_ms.saturating_mul(HANG_LIMIT_ELECTIONS));
     let gauge = |name: &'static str, text: &'static str| meter.u64_gauge(name).with_description(text).build();
     let mut watchdog = Watchdog {
         watched,
+        watched_groups: 0,
         limit_checks: limit_ms / CHECK_INTERVAL_MS,
         readiness: Arc::clone(readiness),
         suspension: services.auditor.suspension().clone(),
@@ -111,6 +106,7 @@ pub fn start(
              `log_targets`, `delivery_log`, `keys`, `certificates` or `apply`.",
         ),
     };
+    watchdog.watch_new_groups(&services.groups);
     let hang = watchdog.check();
     watchdog.act(hang.as_ref(), &services.groups);
     let groups = Arc::downgrade(&services.groups);
@@ -126,6 +122,7 @@ impl Watchdog {
             due = BootMillis(due.0 + CHECK_INTERVAL_MS).max(now);
             std::thread::sleep(Duration::from_millis(due.since(now)));
             let Some(groups) = groups.upgrade() else { return };
+            self.watch_new_groups(&groups);
             let hang = self.check();
             self.act(hang.as_ref(), &groups);
             // This comes last, because the daemon's own log may be on the disk that hangs.
@@ -134,6 +131,18 @@ impl Watchdog {
                 logged = hang;
             }
             crate::telemetry::report_missing_lines();
+        }
+    }
+
+    fn watch_new_groups(&mut self, groups: &Groups) {
+        for (group, work) in groups.activities(self.watched_groups) {
+            let apply = format!("applying the entries of {group}");
+            self.watched.extend([
+                Watched::new("raft_log", "writing the Raft log to disk".to_owned(), WorkKind::Writing, work.log_writes),
+                Watched::new("apply", format!("{apply} to disk"), WorkKind::Writing, work.apply_writes),
+                Watched::new("apply", apply, WorkKind::Computing, work.apply),
+            ]);
+            self.watched_groups += 1;
         }
     }
 
@@ -165,7 +174,8 @@ impl Watchdog {
         let not_ready_reason = reason.filter(|_| hang.is_some() || self.not_ready_checks >= NOT_READY_AFTER_CHECKS);
         self.ready_gauge.record(u64::from(not_ready_reason.is_none()), &[]);
         let cannot_store = hang.is_some_and(|it| it.severity == Severity::CannotStore);
-        groups.set_readiness(NodeReadiness { not_ready_reason, is_hung: hang.is_some(), cannot_store });
+        let near_limits = self.readiness.near_limits();
+        groups.set_readiness(NodeReadiness { not_ready_reason, is_hung: hang.is_some(), cannot_store, near_limits });
     }
 }
 

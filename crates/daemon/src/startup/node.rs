@@ -86,8 +86,8 @@ impl RunningNode {
         let rotated = RotatedFiles::open(settings, bootstrap, &services, env)?;
         let enforcer = enforce_revocations(settings, bootstrap, &services, env, runtimes);
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
-        let (shards, clock) = (bootstrap.identity.shards(), Arc::clone(&env.clock));
-        archive_check::start(shards, &databases.tables, &services.groups, clock, meter, runtimes.tasks()).await;
+        archive_check::start(&databases.tables, &services.groups, Arc::clone(&env.clock), meter, runtimes.tasks())
+            .await;
         let delivery = delivery_service(settings, bootstrap, databases, &services, env, meter, runtimes);
         let behind = (&services, &delivery, &observers);
         let open_api = || Box::pin(api_listeners::open(settings, bootstrap, behind, env, meter, runtimes));

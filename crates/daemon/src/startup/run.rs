@@ -177,7 +177,7 @@ fn run_once(
 ) -> Result<&'static str, Error> {
     let refused = |source| Error::System { what: "a runtime", source };
     let main = system::runtime("bascule-main", None).map_err(refused)?;
-    let raft = system::runtime("bascule-raft", Some(system::raft_threads())).map_err(refused)?;
+    let raft = system::runtime("bascule-raft", Some(system::raft_threads(&main))).map_err(refused)?;
     let (monitor, ending) = (TaskMonitor::default(), StopCauseSlot::default());
     let handles = (main.handle().clone(), raft.handle().clone());
     let runtimes = Runtimes { main: handles.0, raft: handles.1, monitor: monitor.clone(), ending: ending.clone() };
@@ -456,7 +456,14 @@ impl NodeRun<'_> {
     /// Ends the startup phase of readiness, and starts the watchdog.
     fn watch_readiness(&self, context: &ProcessContext, started: &StartedNode) {
         let (services, clock) = (started.running_node.services(), Arc::clone(&context.env.clock));
-        context.readiness.serving(services, started.bootstrap.identity.groups as usize, clock);
+        context.readiness.serving(services, Arc::clone(&clock));
+        crate::services::load::start(
+            services,
+            &context.readiness,
+            clock,
+            &context.metrics.meter(),
+            &*self.runtimes.tasks(),
+        );
         let folders = (&self.options.settings, &self.options.folder);
         watchdog::start(folders, services, &context.readiness, &context.metrics.meter(), &*self.runtimes.tasks());
     }

@@ -16,8 +16,10 @@ use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
 use bascule_targets::outcome::AttemptOutcome;
 
 use crate::delivery_state::AttemptStart;
-use crate::limits::TASK_LIMIT_ATTEMPTS;
+use crate::limits::{INLINE_LIMIT_ATTEMPTS, TASK_LIMIT_ATTEMPTS};
 use crate::step_reporter::AttemptDetails;
+
+const FEW_THREADS: usize = 4;
 
 pub(super) type EndedAttempt = (AttemptOutcome, AttemptDetails);
 type Attempt = (AttemptStart, PortFuture<'static, EndedAttempt>);
@@ -34,6 +36,9 @@ pub(super) struct RunningAttempts {
     outcomes: Arc<Outcomes>,
     /// Those that wait for [`RunningAttempts::continue_begun`].
     begun: Vec<Attempt>,
+    /// How many attempts may begin on the dispatcher's task between two such calls, and how many have.
+    inline_limit: usize,
+    inline_count: usize,
     count: usize,
 }
 
@@ -43,27 +48,38 @@ fn panicked() -> EndedAttempt {
 
 impl RunningAttempts {
     pub(super) fn new(spawn: Arc<dyn Spawn>) -> Self {
-        Self { spawn, outcomes: Arc::default(), begun: Vec::new(), count: 0 }
+        // With few cores, the dispatcher is not the limit, and another task only adds a wake-up.
+        let inline_limit = if spawn.threads() > FEW_THREADS { INLINE_LIMIT_ATTEMPTS } else { usize::MAX };
+        Self { spawn, outcomes: Arc::default(), begun: Vec::new(), inline_limit, inline_count: 0, count: 0 }
     }
 
     pub(super) const fn is_empty(&self) -> bool {
         self.count == 0
     }
 
-    /// Runs an attempt here until it has to wait. Returns its outcome if it never does.
+    /// Runs an attempt here until it has to wait, and returns its outcome if it never does. Under load, attempts are
+    /// left to their task, so that other cores decrypt, transform and send.
     pub(super) fn begin(&mut self, (start, mut work): Attempt) -> Option<EndedAttempt> {
-        if let Some(ended) = AssertUnwindSafe(unconstrained(&mut work)).catch_unwind().now_or_never() {
+        self.inline_count += 1;
+        if self.inline_count <= self.inline_limit
+            && let Some(ended) = AssertUnwindSafe(unconstrained(&mut work)).catch_unwind().now_or_never()
+        {
             return Some(ended.unwrap_or_else(|_| panicked()));
         }
         self.begun.push((start, work));
         if self.begun.len() == TASK_LIMIT_ATTEMPTS {
-            self.continue_begun();
+            self.spawn_begun();
         }
         None
     }
 
     /// Gives the attempts that have begun their task. Call it after the last [`RunningAttempts::begin`].
     pub(super) fn continue_begun(&mut self) {
+        self.inline_count = 0;
+        self.spawn_begun();
+    }
+
+    fn spawn_begun(&mut self) {
         if !self.begun.is_empty() {
             let begun = std::mem::take(&mut self.begun);
             self.spawn(begun);
@@ -114,7 +130,7 @@ mod tests {
     use super::*;
 
     #[derive(Default)]
-    struct CountedTasks(AtomicUsize);
+    struct CountedTasks(AtomicUsize, usize);
 
     impl Spawn for CountedTasks {
         fn spawn(&self, _: TaskKind, work: PortFuture<'static, ()>) {
@@ -124,6 +140,27 @@ mod tests {
 
         fn block(&self, _: TaskKind, work: Box<dyn FnOnce() + Send>) {
             work();
+        }
+
+        fn threads(&self) -> usize {
+            self.1
+        }
+    }
+
+    #[tokio::test]
+    async fn with_many_cores_only_the_first_attempts_of_a_step_run_on_the_dispatcher() {
+        for (threads, expected) in [(FEW_THREADS, 20), (16, INLINE_LIMIT_ATTEMPTS)] {
+            let mut running = RunningAttempts::new(Arc::new(CountedTasks(AtomicUsize::new(0), threads)));
+            for _ in 0..2 {
+                let mut ended = (0..20).filter_map(|_| running.begin(attempt(0))).count();
+                assert_eq!(ended, expected);
+                running.continue_begun();
+                while !running.is_empty() {
+                    running.any_ended().await;
+                    ended += running.take_ended().len();
+                }
+                assert_eq!(ended, 20);
+            }
         }
     }
 

@@ -12,5 +12,5 @@ bascule_handlers::feature! {
     DescribeClusterSettings UpdateClusterSettings DescribeCluster CreateBackup
     CreateEmergencyBackup ListNodes CreateJoinToken ListJoinTokens DeleteJoinToken FinishUpgrade HoldUpgrade
     ResumeUpgrade RevokeCertificate ListRevokedCertificates StartRotation DescribeRotation RetireOldKeys
-    CreateConsoleLink DrainNode ResumeNode RemoveNode CanStopNode
+    CreateConsoleLink DrainNode ResumeNode RemoveNode CanStopNode GrowCluster
 }

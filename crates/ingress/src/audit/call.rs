@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::task::futures::TaskLocalFuture;
 
@@ -93,6 +94,8 @@ pub(super) struct State {
     data_event: bool,
     read_only: bool,
     finished: bool,
+    /// The encoded record that all commands of a put share.
+    pub(super) put_record: Option<Bytes>,
     /// A committed Raft entry holds a record that reports success.
     pub(super) replicated: bool,
     /// The call may have had an effect, which is durably recorded. A later failure of the log must not hide its result.

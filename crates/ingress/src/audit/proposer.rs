@@ -24,7 +24,7 @@ use bascule_statemachine::shard::reply::Reply as ShardReply;
 
 use crate::audit::attached::Attached;
 use crate::audit::auditor::Auditor;
-use crate::audit::call::{CallAudit, caller_account, current};
+use crate::audit::call::{CallAudit, State, caller_account, current};
 use crate::audit::puts;
 use crate::limits::CHANGE_WAIT_LIMIT_MS;
 
@@ -49,16 +49,28 @@ impl CallAudit {
             let full = ProposeError::Busy { group, waiting_bytes: 0, limit_bytes: 0 };
             return self.record_pending().await.map(|()| None).map_err(|_| full);
         }
-        let (mut state, mut bytes) = (self.state.lock(), Vec::with_capacity(768));
+        let mut state = self.state.lock();
         state.acted = true;
-        Record { pending, ..self.record(&state) }.encode(&mut bytes);
-        Ok(Some(bytes.into()))
+        let encode = |state: &State| {
+            let mut bytes = Vec::with_capacity(768);
+            Record { pending, ..self.record(state) }.encode(&mut bytes);
+            Bytes::from(bytes)
+        };
+        if pending || group == GroupId::CONTROL || state.name != Operation::PutEvents.name() {
+            return Ok(Some(encode(&state)));
+        }
+        // Each group gets the record, because any of them may be the only one that commits. The logs keep one copy.
+        if state.put_record.is_none() {
+            state.put_record = Some(encode(&state));
+        }
+        Ok(state.put_record.clone())
     }
 
     /// Notes the ids of the events that a put stores, so that an event can be traced to its producer.
     fn note_event_ids(&self, ids: &mut dyn Iterator<Item = EventId>) {
         let mut state = self.state.lock();
         if state.name == Operation::PutEvents.name() {
+            state.put_record = None;
             state.facts.response = puts::object(|json| {
                 array(json.key("eventIds"), ids, |out, id| string(out, ShortText::id(id).as_str()))
             });

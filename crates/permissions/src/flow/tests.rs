@@ -47,7 +47,7 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
          ScheduleKeyDeletion CancelKeyDeletion EnableKeyRotation DisableKeyRotation DestroyEncryptionKey \
          RotateDataKeys UpdateQuotas CreateJoinToken DeleteJoinToken FinishUpgrade HoldUpgrade ResumeUpgrade \
          RevokeCertificate StartRotation RetireOldKeys RotateRoleTokenKey DrainNode ResumeNode RemoveNode \
-         UpdateClusterSettings UpdateAccountQuotas AcknowledgeAuditLoss",
+         UpdateClusterSettings UpdateAccountQuotas AcknowledgeAuditLoss GrowCluster",
     ),
 ];
 

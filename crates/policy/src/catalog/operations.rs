@@ -288,6 +288,7 @@ operations! {
     CreateJoinToken "bascule:CreateJoinToken" changes [CLUSTER];
     ListJoinTokens "bascule:ListJoinTokens" reads [CLUSTER];
     DeleteJoinToken "bascule:DeleteJoinToken" changes [CLUSTER];
+    GrowCluster "bascule:GrowCluster" changes [CLUSTER];
     FinishUpgrade "bascule:FinishUpgrade" changes [CLUSTER];
     ListUpgradeChanges "bascule:ListUpgradeChanges" reads [CLUSTER];
     HoldUpgrade "bascule:HoldUpgrade" changes [CLUSTER];

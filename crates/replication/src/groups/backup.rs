@@ -82,11 +82,19 @@ impl ClusterSnapshot {
         attempt: u64,
         left_out: &BTreeSet<GroupId>,
     ) -> Result<Self, CopyError> {
+        let listed = groups.listed_count();
         let unread = groups.backup_sources(left_out)?;
         let snapshot = Self { groups, spawn, attempt, unread, cursor: Cursor::new(), last_kept: runtime::now() };
         snapshot.step_all(BackupStep::Prepare).await?;
         snapshot.step_all(BackupStep::Pin).await?;
         snapshot.step_all(BackupStep::Confirm).await?;
+        let failed = |why: String| CopyError { group: GroupId::CONTROL, why };
+        if !left_out.contains(&GroupId::CONTROL) {
+            snapshot.groups.barrier().await.map_err(|error| failed(error.to_string()))?;
+        }
+        if snapshot.groups.listed_count() != listed {
+            return Err(failed("shard groups were added meanwhile".to_owned()));
+        }
         Ok(snapshot)
     }
 
@@ -162,10 +170,16 @@ async fn retry<T, F: Future<Output = Result<T, CopyError>>>(
 }
 
 impl Groups {
+    /// Returns how many shard groups this node's rows list now.
+    fn listed_count(&self) -> usize {
+        self.shards.list(self.stored_cluster().map_or(0, |cluster| cluster.groups.len()));
+        self.shards.listed().count()
+    }
+
     /// Returns every group with its leader, if known.
     fn leaders_by_group(&self) -> impl Iterator<Item = (GroupId, Option<NodeId>)> {
         let control = (GroupId::CONTROL, self.live_leader(GroupId::CONTROL, &self.control.group, &self.control.heard));
-        std::iter::once(control).chain(self.shards.keys().map(|id| (*id, self.shard_leader(*id))))
+        std::iter::once(control).chain(self.shard_leaders())
     }
 
     /// Returns the groups that are not left out, each with its leader.

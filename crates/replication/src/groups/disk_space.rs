@@ -76,10 +76,10 @@ impl Groups {
         spaces.insert(self.node, own);
         let mut short = BTreeMap::new();
         if spaces.values().any(|space| space.stage >= DiskPressure::Refusing) {
-            for (id, shard) in &self.shards {
-                let voters = self.voters(*id, &shard.group);
-                let found = shortage(self.shard_leader(*id), &voters, &spaces);
-                short.extend(found.map(|shortage| (*id, shortage)));
+            for (id, shard) in self.shards.iter() {
+                let voters = self.voters(id, &shard.group);
+                let found = shortage(self.shard_leader(id), &voters, &spaces);
+                short.extend(found.map(|shortage| (id, shortage)));
             }
         }
         self.spaces.any_short.store(!short.is_empty(), Ordering::Release);

@@ -68,10 +68,10 @@ impl Groups {
             .any(|peer| peer.readiness.is_none_or(|it| !it.is_hung && it.not_ready_reason.is_none()))
     }
 
-    /// Returns the work of each group that can hang.
+    /// Returns the work that can hang, of each group after the first `known`.
     #[must_use]
-    pub fn activities(&self) -> Vec<(GroupId, GroupActivities)> {
-        self.all().map(|group| (group.id(), group.activities())).collect()
+    pub fn activities(&self, known: usize) -> Vec<(GroupId, GroupActivities)> {
+        self.all().skip(known).map(|group| (group.id(), group.activities())).collect()
     }
 
     /// Why a peer gets no answer.

@@ -133,7 +133,7 @@ impl Groups {
     fn heartbeat_response(&self, peer: NodeId, level: u32, level_build: String) -> GreetAnswer {
         let hold = self.upgrade.hold();
         let control = matching(GroupId::CONTROL, &self.control.group, peer);
-        let shards = self.shards.iter().filter_map(|(id, shard)| matching(*id, &shard.group, peer));
+        let shards = self.shards.iter().filter_map(|(id, shard)| matching(id, &shard.group, peer));
         GreetAnswer {
             node: self.node.0,
             build: self.advertised.build.to_owned(),

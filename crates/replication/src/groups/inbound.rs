@@ -57,7 +57,7 @@ impl Peers for Groups {
             };
             self.gate.pass(peer).await?;
             let group = self.inbound(peer, first.group)?;
-            let heard = match self.shards.get(&GroupId(first.group)) {
+            let heard = match self.shards.get(GroupId(first.group)) {
                 Some(shard) => Arc::clone(&shard.heard),
                 None => Arc::clone(&self.control.heard),
             };

@@ -134,8 +134,8 @@ impl CompactionState {
 pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stopped: watch::Receiver<bool>) {
     let mut ticks = tokio::time::interval(Duration::from_millis(COMPACTION_INTERVAL_MS));
     let mut compactions: BTreeMap<GroupId, CompactionState> = BTreeMap::new();
-    for (nth, id) in (0..).zip(groups.shards.keys()) {
-        compactions.entry(*id).or_default().early_bytes = retention.unflushed_bytes / groups.shards.len() as u64 * nth;
+    for (nth, id) in (0..).zip(groups.shards.ids()) {
+        compactions.entry(id).or_default().early_bytes = retention.unflushed_bytes / groups.shards.count() as u64 * nth;
     }
     // When space becomes low, all groups can be due at once. Flushing them together would stall every write, so they
     // then take turns. This is the first that may be next.
@@ -147,13 +147,13 @@ pub(super) async fn run(groups: Arc<Groups>, retention: LogRetention, mut stoppe
             _ = stopped.changed() => return,
         }
         let (disk, low_bytes) = (groups.space(groups.node).unwrap_or_default(), groups.low_bytes());
-        let kept = (retention.on(disk, low_bytes, groups.shards.len() as u64 + 1), disk.stage);
+        let kept = (retention.on(disk, low_bytes, groups.shards.count() as u64 + 1), disk.stage);
         let (takes_turns, first) = (disk.stage == DiskPressure::Low, std::mem::replace(&mut next, GroupId::CONTROL));
         let control = compactions.entry(GroupId::CONTROL).or_default();
         compact(&groups.control.group, control, kept, true).await;
-        for (id, shard) in &groups.shards {
-            let may_flush = !takes_turns || (next == GroupId::CONTROL && *id >= first);
-            if compact(&shard.group, compactions.entry(*id).or_default(), kept, may_flush).await {
+        for (id, shard) in groups.shards.iter() {
+            let may_flush = !takes_turns || (next == GroupId::CONTROL && id >= first);
+            if compact(&shard.group, compactions.entry(id).or_default(), kept, may_flush).await {
                 next = GroupId(id.0 + 1);
             }
         }

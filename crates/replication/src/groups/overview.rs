@@ -15,9 +15,9 @@ use bascule_statemachine::shard::archive_check::ArchiveReport;
 
 use crate::clocks::ClockReading;
 use crate::groups::Groups;
-use crate::limits::{PEER_INFO_TTL_MS, QUERY_LIMIT_MS, REPLICAS_COUNT};
+use crate::limits::{PEER_INFO_TTL_MS, QUERY_LIMIT_MS};
 use crate::peer_table::PeerInfo;
-use crate::placement::{self, PlacementNode};
+use crate::placement::PlacementNode;
 
 /// Returns a group's status as reported by its leader, or by the node with the highest term if there is no leader.
 fn group_status(id: GroupId, states: &[(NodeId, GroupState)]) -> GroupStatus {
@@ -150,7 +150,7 @@ impl Cluster for Groups {
             {
                 changed.state = state;
             }
-            Ok(placement::plan(&nodes, &self.shard_ids(), &topology.assignments, REPLICAS_COUNT))
+            Ok(self.plan_for(&nodes, &topology))
         })
     }
 

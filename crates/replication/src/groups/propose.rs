@@ -14,7 +14,8 @@ use bascule_statemachine::ports::disk_space::{DiskPressure, DiskShortage};
 use bascule_statemachine::ports::propose::{ControlChange, LedGroup, Propose, ProposeError};
 use bascule_statemachine::shard::reply::Reply as ShardReply;
 
-use crate::groups::{Groups, Shard};
+use crate::groups::Groups;
+use crate::groups::shards::Shard;
 use crate::limits::GROUP_WAITING_LIMIT_BYTES;
 use crate::runtime;
 
@@ -68,7 +69,7 @@ impl Propose for Groups {
             let waiting_bytes = shard.handle.waiting_bytes();
             let term = shard.group.term()?;
             let limit_bytes = if shard.handle.is_stalled() { 0 } else { GROUP_WAITING_LIMIT_BYTES };
-            Some(LedGroup { group: *id, term, waiting_bytes, limit_bytes })
+            Some(LedGroup { group: id, term, waiting_bytes, limit_bytes })
         });
         led.collect()
     }
@@ -84,8 +85,8 @@ impl Propose for Groups {
     fn remote_groups(&self) -> Vec<GroupId> {
         let now = self.clock.boot();
         let away = self.shards.iter().filter_map(|(id, shard)| {
-            let leader = self.live_leader(*id, &shard.group, &shard.heard).filter(|leader| *leader != self.node)?;
-            Some((self.unanswered.is_overdue(leader, now), *id))
+            let leader = self.live_leader(id, &shard.group, &shard.heard).filter(|leader| *leader != self.node)?;
+            Some((self.unanswered.is_overdue(leader, now), id))
         });
         let mut away: Vec<_> = away.collect();
         away.sort_unstable();
@@ -94,12 +95,12 @@ impl Propose for Groups {
 
     fn holds_lease(&self, group: GroupId, term: u64) -> bool {
         let awake = self.sleep.awake(self.clock.boot(), runtime::now());
-        self.shards.get(&group).and_then(|shard| shard.group.lease_term_within(awake)) == Some(term)
+        self.shards.get(group).and_then(|shard| shard.group.lease_term_within(awake)) == Some(term)
     }
 
     fn is_confirmed_leader(&self, group: GroupId, term: u64) -> bool {
         let awake = self.sleep.awake(self.clock.boot(), runtime::now());
-        self.shards.get(&group).and_then(|shard| shard.group.committing_term_within(awake)) == Some(term)
+        self.shards.get(group).and_then(|shard| shard.group.committing_term_within(awake)) == Some(term)
     }
 
     fn disk_shortage(&self, group: GroupId) -> Option<DiskShortage> {
@@ -120,7 +121,7 @@ impl Propose for Groups {
         if group == GroupId::CONTROL {
             self.control.time.now(term)
         } else {
-            self.shards.get(&group).map_or(Millis(0), shard)
+            self.shards.get(group).map_or(Millis(0), shard)
         }
     }
 }

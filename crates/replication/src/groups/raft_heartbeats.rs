@@ -11,9 +11,12 @@ use crate::runtime;
 /// Runs until the node begins to stop. From then on, each group uses its own timer.
 pub(super) async fn run(groups: Arc<Groups>, mut stopped: watch::Receiver<bool>) {
     let start = runtime::now();
-    tokio::select! {
-        biased;
-        _ = stopped.changed() => {}
-        _ = join_all(groups.all().map(|group| group.send_heartbeats_from(start))) => {}
+    loop {
+        tokio::select! {
+            biased;
+            _ = stopped.changed() => return,
+            () = groups.shards.added.notified() => {}
+            _ = join_all(groups.all().map(|group| group.send_heartbeats_from(start))) => return,
+        }
     }
 }

@@ -12,10 +12,10 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use bascule_model::uid::{GroupId, NodeId, name_nodes};
-use bascule_ports::cluster::MembershipAction;
+use bascule_ports::cluster::{MembershipAction, RebalancePlan};
 use bascule_statemachine::codec::control::{Assign, ChangeNode, Command, Kind, NodeState};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::control::topology::{self, ClusterNode};
+use bascule_statemachine::control::topology::{self, Cluster, ClusterNode};
 use bascule_statemachine::level::NeedsLevel;
 use bascule_statemachine::ports::assignment::Assignment;
 use bascule_statemachine::ports::propose::{ControlChange, ProposeError};
@@ -34,6 +34,8 @@ pub(super) struct Topology {
     pub(super) level: u32,
     /// The account that the cluster belongs to.
     pub(super) account: u64,
+    /// The cluster, once it is initialized.
+    pub(super) cluster: Option<Cluster>,
     /// All nodes, including removed ones, sorted by id.
     pub(super) nodes: Vec<ClusterNode>,
     /// The desired replicas of each group, sorted by group id.
@@ -41,7 +43,7 @@ pub(super) struct Topology {
 }
 
 impl Topology {
-    fn in_state(&self, state: NodeState) -> impl Iterator<Item = &ClusterNode> {
+    pub(super) fn in_state(&self, state: NodeState) -> impl Iterator<Item = &ClusterNode> {
         self.nodes.iter().filter(move |row| row.state == state)
     }
 
@@ -55,7 +57,7 @@ impl Topology {
     }
 
     /// Returns a node's address and zone for a membership entry.
-    fn peer(&self, node: NodeId) -> Option<Peer> {
+    pub(super) fn peer(&self, node: NodeId) -> Option<Peer> {
         let row = self.nodes.iter().find(|row| row.id == node)?;
         let address = row.facts.address.clone();
         Some(Peer { address, zone: row.zone.clone() })
@@ -70,15 +72,24 @@ impl Groups {
         let broken =
             |error: bascule_statemachine::control::Error| ProposeError::Unknown { group, why: error.to_string() };
         let cluster = topology::cluster(&*rows).map_err(broken)?;
-        let (at, level, account) =
-            cluster.map_or((0, 0, 0), |cluster| (cluster.placement.0, cluster.level, cluster.scope.account().number()));
+        let (at, level, account) = cluster
+            .as_ref()
+            .map_or((0, 0, 0), |cluster| (cluster.placement.0, cluster.level, cluster.scope.account().number()));
         let nodes = topology::nodes(&*rows).map_err(broken)?;
-        Ok(Topology { at, level, account, nodes, assignments: topology::assignments(&*rows).map_err(broken)? })
+        Ok(Topology { at, level, account, cluster, nodes, assignments: topology::assignments(&*rows).map_err(broken)? })
     }
 
-    /// The shard groups, ascending.
-    pub(crate) fn shard_ids(&self) -> Vec<GroupId> {
-        self.shards.keys().copied().collect()
+    /// The shard groups that run on this node, ascending.
+    #[must_use]
+    pub fn shard_ids(&self) -> Vec<GroupId> {
+        self.shards.ids().collect()
+    }
+
+    /// Plans for these nodes, and already for the key groups that they will bring, so that no replica moves twice.
+    pub(super) fn plan_for(&self, nodes: &[PlacementNode], topology: &Topology) -> RebalancePlan {
+        let active = nodes.iter().filter(|node| node.state == NodeState::Active).count();
+        let key_groups = topology.cluster.as_ref().map_or(0, |cluster| cluster.wanted_key_group_count(active));
+        placement::plan(nodes, (&self.shard_ids(), key_groups), &topology.assignments, REPLICAS_COUNT)
     }
 
     async fn rebalance(&self) {
@@ -89,6 +100,7 @@ impl Groups {
         self.advance_upgrade(&topology).await;
         if self.control.group.lease_term().is_some() {
             self.replan(&topology).await;
+            self.advance_growth(&topology).await;
         }
         for group in self.all() {
             self.step(group.id(), group, &topology).await;
@@ -114,7 +126,7 @@ impl Groups {
             }
         }
         let nodes: Vec<PlacementNode> = topology.nodes.iter().map(PlacementNode::of).collect();
-        let plan = placement::plan(&nodes, &self.shard_ids(), &topology.assignments, REPLICAS_COUNT);
+        let plan = self.plan_for(&nodes, topology);
         if plan.assignments.is_empty() {
             return;
         }
@@ -147,7 +159,7 @@ impl Groups {
     }
 
     /// Proposes a command on behalf of the cluster, valid only in this leader's term. Does nothing without a lease.
-    async fn propose_as_cluster(&self, topology: &Topology, if_changed_at: u64, kind: Kind) {
+    pub(super) async fn propose_as_cluster(&self, topology: &Topology, if_changed_at: u64, kind: Kind) {
         let command = Command { account: topology.account, if_changed_at, kind: Some(kind), ..Command::default() };
         let Some(term) = self.control.group.lease_term() else { return };
         let change = ControlChange { command, record: bytes::Bytes::new(), only_in_term: Some(term) };

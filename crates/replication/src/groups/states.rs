@@ -77,7 +77,7 @@ impl Groups {
     #[must_use]
     pub fn states(&self) -> Vec<GroupState> {
         let control = state(GroupId::CONTROL, &self.control.group, self.node);
-        let shards = self.shards.iter().map(|(id, shard)| state(*id, &shard.group, self.node));
+        let shards = self.shards.iter().map(|(id, shard)| state(id, &shard.group, self.node));
         let shards = shards.map(|it| GroupState { archives: self.archive_report_to_send(GroupId(it.group)), ..it });
         [control].into_iter().chain(shards).collect()
     }

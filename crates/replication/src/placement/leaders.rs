@@ -5,21 +5,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::assignment::Assignment;
 
-use super::UsableNodes;
 use super::balance::{self, MovableLoad};
 use super::replicas::VotersByGroup;
+use super::{Round, UsableNodes};
 
 /// Returns the preferred leader of each group.
 pub(super) fn choose(
     usable_nodes: &UsableNodes<'_>,
-    placed: &VotersByGroup,
+    (placed, keyed): (&VotersByGroup, &[GroupId]),
     old: &BTreeMap<GroupId, &Assignment>,
 ) -> BTreeMap<GroupId, NodeId> {
     let stays = |(group, voters): (&GroupId, &BTreeSet<NodeId>)| {
         let before = old.get(group).and_then(|assignment| assignment.voters.first()).copied()?;
         (voters.contains(&before) && usable_nodes.is_active(before)).then_some((*group, before))
     };
-    let mut lead = LeaderLoad { usable_nodes, placed, leaders: placed.iter().filter_map(stays).collect() };
+    let mut lead = LeaderLoad {
+        usable_nodes,
+        placed,
+        leaders: placed.iter().filter_map(stays).collect(),
+        round: Round::Others(keyed),
+    };
     for (group, voters) in placed {
         if lead.leaders.contains_key(group) {
             continue;
@@ -37,7 +42,10 @@ pub(super) fn choose(
         let chosen = voters.iter().copied().min_by_key(least);
         lead.leaders.extend(chosen.map(|node| (*group, node)));
     }
-    balance::even_out(&mut lead);
+    for round in [Round::KeyGroups(keyed), Round::Others(keyed)] {
+        lead.round = round;
+        balance::even_out(&mut lead);
+    }
     balance::move_while(&mut lead, |load, from, to| {
         let count = |node| load.get(&node).copied().unwrap_or_default();
         let zone = |node| {
@@ -57,11 +65,14 @@ struct LeaderLoad<'a, 'nodes> {
     usable_nodes: &'a UsableNodes<'nodes>,
     placed: &'a VotersByGroup,
     leaders: BTreeMap<GroupId, NodeId>,
+    round: Round<'a>,
 }
 
 impl LeaderLoad<'_, '_> {
     fn movable(&self, from: NodeId, to: NodeId) -> Option<GroupId> {
-        let may = |group: &GroupId| self.placed.get(group).is_some_and(|voters| voters.contains(&to));
+        let may = |group: &GroupId| {
+            self.round.moves(*group) && self.placed.get(group).is_some_and(|voters| voters.contains(&to))
+        };
         let led = self.leaders.iter().filter(|(_, leader)| **leader == from).map(|(group, _)| *group);
         if self.usable_nodes.is_active(to) { led.into_iter().find(may) } else { None }
     }
@@ -76,7 +87,7 @@ impl MovableLoad for LeaderLoad<'_, '_> {
 
     fn load(&self) -> BTreeMap<NodeId, usize> {
         let mut load: BTreeMap<NodeId, usize> = self.nodes().into_iter().map(|node| (node, 0)).collect();
-        for leader in self.leaders.values() {
+        for (_, leader) in self.leaders.iter().filter(|(group, _)| self.round.counts(**group)) {
             *load.entry(*leader).or_default() += 1;
         }
         load

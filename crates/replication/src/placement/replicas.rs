@@ -6,14 +6,14 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_statemachine::ports::assignment::Assignment;
 
 use super::balance::{self, MovableLoad};
-use super::{UsableNodes, VOTERS_COUNT};
+use super::{Round, UsableNodes, VOTERS_COUNT};
 
 /// The voters of each group.
 pub(super) type VotersByGroup = BTreeMap<GroupId, BTreeSet<NodeId>>;
 
 pub(super) fn place(
     usable_nodes: &UsableNodes<'_>,
-    shards: &[GroupId],
+    (shards, keyed): (&[GroupId], &[GroupId]),
     old: &BTreeMap<GroupId, &Assignment>,
     replicas: usize,
 ) -> VotersByGroup {
@@ -25,7 +25,7 @@ pub(super) fn place(
     let mut placed: VotersByGroup = groups.iter().map(|group| (*group, kept(group))).collect();
     for group in groups {
         // Recompute the load, so that it reflects the groups placed so far.
-        let load = load(usable_nodes, &placed);
+        let load = load(usable_nodes, &placed, Round::Others(keyed));
         let Some(voters) = placed.get_mut(&group) else {
             continue;
         };
@@ -35,15 +35,17 @@ pub(super) fn place(
         one.spread_over_zones(voters);
     }
     if usable_nodes.nodes.len() >= VOTERS_COUNT {
-        balance::even_out(&mut ReplicaLoad { usable_nodes, placed: &mut placed });
+        for round in [Round::KeyGroups(keyed), Round::Others(keyed)] {
+            balance::even_out(&mut ReplicaLoad { usable_nodes, placed: &mut placed, round });
+        }
     }
     placed
 }
 
 /// Replicas of shard groups on each usable node.
-fn load(usable_nodes: &UsableNodes<'_>, placed: &VotersByGroup) -> BTreeMap<NodeId, usize> {
+fn load(usable_nodes: &UsableNodes<'_>, placed: &VotersByGroup, round: Round<'_>) -> BTreeMap<NodeId, usize> {
     let mut load: BTreeMap<NodeId, usize> = usable_nodes.nodes.keys().map(|node| (*node, 0)).collect();
-    for (_, voters) in placed.iter().filter(|(group, _)| **group != GroupId::CONTROL) {
+    for (_, voters) in placed.iter().filter(|(group, _)| **group != GroupId::CONTROL && round.counts(**group)) {
         for node in voters {
             *load.entry(*node).or_default() += 1;
         }
@@ -122,6 +124,7 @@ impl GroupPlacer<'_, '_> {
 struct ReplicaLoad<'a, 'nodes> {
     usable_nodes: &'a UsableNodes<'nodes>,
     placed: &'a mut VotersByGroup,
+    round: Round<'a>,
 }
 
 impl ReplicaLoad<'_, '_> {
@@ -134,6 +137,7 @@ impl ReplicaLoad<'_, '_> {
         let same_zone = self.usable_nodes.zone(from) == self.usable_nodes.zone(to);
         let may = |(group, voters): &(&GroupId, &BTreeSet<NodeId>)| {
             **group != GroupId::CONTROL
+                && self.round.moves(**group)
                 && voters.contains(&from)
                 && !voters.contains(&to)
                 && (same_zone
@@ -151,7 +155,7 @@ impl MovableLoad for ReplicaLoad<'_, '_> {
     }
 
     fn load(&self) -> BTreeMap<NodeId, usize> {
-        load(self.usable_nodes, self.placed)
+        load(self.usable_nodes, self.placed, self.round)
     }
 
     fn can_move(&self, from: NodeId, to: NodeId) -> bool {

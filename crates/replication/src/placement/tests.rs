@@ -5,6 +5,11 @@ mod steps;
 
 use super::*;
 
+/// Plans a cluster that has slots in all its groups.
+fn plan(nodes: &[PlacementNode], shards: &[GroupId], current: &[Assignment], replicas: usize) -> RebalancePlan {
+    super::plan(nodes, (shards, shards.len()), current, replicas)
+}
+
 /// A seeded random number generator (`SplitMix64`).
 struct SplitMix(u64);
 
@@ -66,6 +71,22 @@ fn loads(nodes: &[PlacementNode], all: &[Assignment]) -> BTreeMap<NodeId, (usize
 
 fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
     counts.clone().max().unwrap_or_default() - counts.min().unwrap_or_default()
+}
+
+#[test]
+fn each_node_leads_one_key_group_as_the_cluster_grows() {
+    let (groups, mut all) = (shards(12), initial_assignments(12));
+    for zones in ["abc", "abcabc", "abcabcabc"] {
+        let (nodes, key_groups) = (nodes(zones), zones.len());
+        all = carried_out(&all, &super::plan(&nodes, (&groups, key_groups), &all, 3));
+        assert!(loads(&nodes, &all[1..=key_groups]).values().all(|load| *load == (3, 1)), "{zones}: {all:?}");
+        let totals = loads(&nodes, &all);
+        assert!(
+            spread(totals.values().map(|it| it.0)) <= 1 && spread(totals.values().map(|it| it.1)) <= 1,
+            "{totals:?}"
+        );
+        assert_eq!(super::plan(&nodes, (&groups, key_groups), &all, 3), RebalancePlan::default(), "{zones}");
+    }
 }
 
 #[test]

@@ -37,7 +37,7 @@ impl EventPublisher {
             self.permit_own(view, bus, (&Sender::service(view, service, account, origin.name.clone()), origin), entry)?;
         let admitted = self.admit_entry(view, permitted, entry, id, true).await?;
         let placement =
-            Placement::Once(proposal::group_for_key(view, bus, &name)?, token(bus.uid, id, name, TOKEN_LIMIT_MS));
+            Placement::Once(proposal::fixed_group(view, bus, &name)?, token(bus.uid, id, name, TOKEN_LIMIT_MS));
         self.store(view, origin, &mut [admitted], placement).await
     }
 
@@ -57,7 +57,7 @@ impl EventPublisher {
         kept_ms: u64,
     ) -> Result<(EventId, Transferred), EntryError> {
         let bus = permit.bus(view)?;
-        let (id, group) = (EventId::from_random(name), proposal::group_for_key(view, &bus, &name)?);
+        let (id, group) = (EventId::from_random(name), proposal::fixed_group(view, &bus, &name)?);
         entry.check()?;
         audit::refuse_other_events(&bus)?;
         if let Some(shortage) = self.propose.disk_shortage(group) {

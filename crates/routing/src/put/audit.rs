@@ -83,7 +83,7 @@ impl EventPublisher {
             };
             match (self.admit_record(view, permitted, &cluster.scope, record).await, record.token) {
                 (Ok(admitted), Some(name)) => {
-                    let group = proposal::group_for_key(view, bus, &name)?;
+                    let group = proposal::fixed_group(view, bus, &name)?;
                     let token = token(bus.uid, record.id, name, TOKEN_LIMIT_MS);
                     self.store(view, &origin, &mut [admitted], Placement::Once(group, token)).await?;
                 }

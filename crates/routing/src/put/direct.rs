@@ -2,17 +2,21 @@
 
 use bascule_authz::permit::Permit;
 use bascule_model::id::{ArrivalId, DeliveryId, EventId};
-use bascule_model::uid::{Sequence, Uid};
+use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::codec::payload::Payload;
+use bascule_statemachine::codec::shard::replay::{ReplayPosition, ReplayedEvent};
 use bascule_statemachine::codec::shard::{Kind, Redeliver, Stamp};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::reply::Reply;
-use bascule_view::{Lane, View};
+use bascule_view::{Lane, View, group_selector};
 
-use super::EventPublisher;
-use super::proposal::{EventOrigin, group_for_key, unexpected};
+use super::proposal::{EventOrigin, unexpected};
+use super::{EventPublisher, slots};
 use crate::error::EntryError;
+
+/// Takes the place of a sequence number for an event that was stored in the group to which its key has moved.
+pub const SEQUENCE_ELSEWHERE: Sequence = Sequence(u64::MAX);
 
 impl EventPublisher {
     /// Makes a dead letter pending for `lane` alone. Returns its new sequence number, or `None` if it was already gone.
@@ -58,7 +62,17 @@ impl EventPublisher {
         }
         self.quotas.store(view, view.bus_by_uid(lane.bus).map(|bus| (bus.account, payload.body.len() as u64)), None)?;
         let key = self.key_mac(lane.bus, (payload.ordering_account, &payload.ordering_key));
-        let group = key.zip(view.bus_by_uid(lane.bus)).map(|(key, bus)| group_for_key(view, bus, &key)).transpose()?;
+        let slot =
+            key.zip(view.bus_by_uid(lane.bus)).map(|(key, bus)| group_selector::slot_of(bus.account, bus.uid, &key));
+        let group = slot.map(|slot| slots::owner(view, slot)).transpose()?;
+        if let Some(group) = group {
+            // Each call is meant to send the event once more, so none repeats another.
+            let unique = u128::from_be_bytes(self.new_event_id()?.0);
+            let place = ReplayPosition { major: (unique >> 64) as u64, minor: unique as u64 };
+            if self.redeliver_moved(group, place, &command).await?.is_some() {
+                return Ok(());
+            }
+        }
         let kind = Kind::Redeliver(Redeliver { is_copy: true, ..command });
         first_sequence(self.propose_to(group, &kind, payload.body.len() + 256, EventOrigin::Caller).await?).map(drop)
     }
@@ -82,9 +96,32 @@ impl EventPublisher {
         Ok(Redeliver { event, skip, ..Redeliver::default() })
     }
 
-    async fn replace(&self, letter: &StoredDeadLetter, command: Redeliver) -> Result<Option<Sequence>, EntryError> {
+    /// Returns the event's sequence number in the letter's group. That is [`SEQUENCE_ELSEWHERE`] if its key has moved.
+    pub(super) async fn replace(
+        &self,
+        letter: &StoredDeadLetter,
+        command: Redeliver,
+    ) -> Result<Option<Sequence>, EntryError> {
         let command = Redeliver { sequence: letter.sequence.0, target: letter.target.0, ..command };
-        first_sequence(self.propose(letter.group, Kind::Redeliver(command)).await?)
+        let place = ReplayPosition { major: letter.sequence.0, minor: letter.target.0 };
+        let Some(removal) = self.redeliver_moved(letter.group, place, &command).await? else {
+            return first_sequence(self.propose(letter.group, Kind::Redeliver(command)).await?);
+        };
+        first_sequence(self.propose(letter.group, Kind::Redeliver(removal)).await?).map(|_| Some(SEQUENCE_ELSEWHERE))
+    }
+
+    /// Stores a command's event elsewhere if its key has left `group`. Then returns a command that only removes the letter.
+    async fn redeliver_moved(
+        &self,
+        group: GroupId,
+        place: ReplayPosition,
+        command: &Redeliver,
+    ) -> Result<Option<Redeliver>, EntryError> {
+        let event = command.event.clone().unwrap_or_default();
+        let mut events = [ReplayedEvent { event, skip: command.skip.clone(), dead_letter: Some(place) }];
+        let has_moved = Box::pin(self.store_moved(group, &mut events)).await?;
+        let [ReplayedEvent { event, skip, .. }] = events;
+        Ok(has_moved.then(|| Redeliver { event: Some(event), skip, is_release: true, ..command.clone() }))
     }
 }
 

@@ -20,9 +20,9 @@ use bascule_model::uid::Uid;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Event, OrderStamp, Origin, Stamp, Token, ViolationStamp};
 use bascule_statemachine::level::Feature;
-use bascule_view::{Bus, Lane, Rule, View, rule_stamp};
+use bascule_view::{Bus, Lane, Rule, View, group_selector, rule_stamp};
 
-use super::{EventPublisher, audit, keys};
+use super::{EventPublisher, audit, keys, slots};
 use crate::archiving::{self, MatchedArchives};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
@@ -151,6 +151,8 @@ pub(super) struct Admitted {
     pub(super) failure: Option<EntryError>,
     /// The MAC of its ordering key.
     pub(super) order: Option<[u8; 16]>,
+    /// The slot of its key or its own token, once `store` has chosen its group. `None` below feature level 4.
+    pub(super) slot: Option<u32>,
     /// Its own token, if its batch has none.
     pub(super) token: Option<Box<Token>>,
     /// Its public sequence number, once it is stored with a key.
@@ -184,7 +186,8 @@ impl Admitted {
 
     /// Takes its event. If it matched no rule, returns one without targets, so that its token can still be stored.
     pub(super) fn take_event(&mut self) -> Event {
-        let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), ..OrderStamp::default() });
+        let slot = self.slot;
+        let keyed = |key: [u8; 16]| Box::new(OrderStamp { key: key.to_vec().into(), slot, ..OrderStamp::default() });
         self.event.take().unwrap_or_else(|| Event {
             event_id: Bytes::copy_from_slice(&self.key.id.0),
             arrival_id: Bytes::copy_from_slice(&self.key.arrival.0),
@@ -272,6 +275,7 @@ impl EventPublisher {
             payload: None,
             failure: None,
             order: self.key_mac(bus.uid, content.ordering_key()),
+            slot: None,
             token: None,
             sequence: 0,
             span: self.arrival_span(key, &content),
@@ -335,7 +339,11 @@ impl EventPublisher {
         let uid = bus.uid;
         // Every event passes here, so one that is replayed or sent again also goes to the end of its key's line.
         let key = self.key_mac(uid, (payload.ordering_account, &payload.ordering_key));
-        let stamp = Stamp { order: key.map(|key| Box::new(keys::order_stamp(view, key, &stamp.rules))), ..stamp };
+        let order = |key: [u8; 16]| OrderStamp {
+            slot: slots::stored(view, group_selector::slot_of(bus.account, uid, &key)),
+            ..keys::order_stamp(view, key, &stamp.rules)
+        };
+        let stamp = Stamp { order: key.map(order).map(Box::new), ..stamp };
         let place = FrameBinding::of_stamp(uid, id, &stamp);
         let archive_keys = archiving::own_keys(view, &stamp);
         let frame = self.crypto.encrypt_for(view, (bus.key, &archive_keys), place, payload).await?;

@@ -91,7 +91,7 @@ impl EventPublisher {
     ) -> Result<Vec<Result<Transferred, EntryError>>, EntryError> {
         let Transfer { bus, lane, floor, rewind, events, origin } = transfer;
         let bus = destination(view, bus)?;
-        let group = proposal::group_for_key(view, &bus, &lane)?;
+        let group = proposal::fixed_group(view, &bus, &lane)?;
         if let Some(shortage) = self.propose.disk_shortage(group) {
             return Err(EntryError::StorageFull(shortage));
         }

@@ -98,6 +98,7 @@ pub fn order_stamp(view: &View, key: [u8; 16], rules: &[u64]) -> OrderStamp {
         key: key.to_vec().into(),
         targets: lanes.iter().map(|lane| lane.uid.0).collect(),
         destinations: named.map(|lane| destination_number(view, lane)).collect(),
+        slot: None,
     }
 }
 

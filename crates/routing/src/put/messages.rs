@@ -30,7 +30,7 @@ pub type Sent = Option<Vec<Result<Accepted, EntryError>>>;
 /// Returns the one group that stores a FIFO queue, and `None` for another queue.
 #[must_use]
 pub fn home_group(view: &View, queue: &Queue) -> Option<GroupId> {
-    queue.is_fifo().then(|| group_selector::fifo_group(&view.cluster.as_ref()?.groups, queue.account))?
+    queue.is_fifo().then(|| group_selector::fifo_group(view.cluster.as_ref()?, queue.account))?
 }
 
 impl EventPublisher {

@@ -77,7 +77,7 @@ impl EventPublisher {
         (name, kept_ms): ([u8; 16], u64),
     ) -> Result<EventId, EntryError> {
         let bus = &permit.bus(view)?;
-        let (id, group) = (admitted.key.id, proposal::group_for_key(view, bus, &name)?);
+        let (id, group) = (admitted.key.id, proposal::fixed_group(view, bus, &name)?);
         if let Some(shortage) = self.propose.disk_shortage(group) {
             return Err(EntryError::StorageFull(shortage));
         }

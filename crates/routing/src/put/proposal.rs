@@ -84,15 +84,21 @@ impl EventPublisher {
 
     fn candidate(&self, passed: &[GroupId], bytes: usize, origin: EventOrigin) -> Result<GroupId, EntryError> {
         let short = |group: GroupId| self.propose.disk_shortage(group).filter(|_| origin == EventOrigin::Caller);
+        let view = self.view_store.current();
+        let last_open = view.cluster.as_ref().and_then(|cluster| cluster.open_groups().last().copied());
+        let is_open = |group: GroupId| last_open.is_none_or(|last| group <= last);
         let mut led = self.propose.led_groups();
+        led.retain(|led| is_open(led.group));
         let full = led.iter().find_map(|led| short(led.group));
         led.retain(|led| short(led.group).is_none());
         // Skip groups where this leader has lost its majority: a proposal there would hang with an unknown outcome.
         led.retain(|led| !passed.contains(&led.group) && self.propose.is_confirmed_leader(led.group, led.term));
+        self.dispatchers.prefer_idle(&mut led);
         if let Some(group) = group_selector::pick(&led, bytes) {
             return Ok(group);
         }
         let mut elsewhere = self.propose.remote_groups();
+        elsewhere.retain(|group| is_open(*group));
         let full = full.or_else(|| elsewhere.iter().copied().find_map(short));
         elsewhere.retain(|group| short(*group).is_none());
         let found = elsewhere.iter().find(|group| !passed.contains(group)).copied();
@@ -123,10 +129,10 @@ impl EventPublisher {
     }
 }
 
-/// Returns the group that gets all events of a bus with this key.
-pub(super) fn group_for_key(view: &View, bus: &Bus, key: &[u8]) -> Result<GroupId, EntryError> {
+/// Returns the group that gets all events of a bus with this name, however the cluster grows.
+pub(super) fn fixed_group(view: &View, bus: &Bus, name: &[u8]) -> Result<GroupId, EntryError> {
     let cluster = view.cluster.as_ref().ok_or(EntryError::NoLeader)?;
-    group_selector::group_for_key(&cluster.groups, bus.account, bus.uid, key).ok_or(EntryError::NoLeader)
+    group_selector::fixed_group(cluster, bus.account, bus.uid, name).ok_or(EntryError::NoLeader)
 }
 
 pub(super) fn unexpected(replies: &[Reply]) -> EntryError {

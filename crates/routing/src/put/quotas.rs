@@ -4,6 +4,7 @@ use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
+use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::level::Feature;
 use bascule_view::{Lane, View};
 
@@ -25,10 +26,7 @@ impl EventPublisher {
     ) -> Placement {
         if let Placement::Once(_, token) = &mut placement {
             // The token of a schedule's run names no bus.
-            let share = batch
-                .first()
-                .and_then(|event| token_share(view, view.bus_by_uid(event.bus)?.account, OWN_TOKENS_LIMIT_COUNT));
-            token.share = share.map(|share| TokenShare { is_own: true, ..share });
+            token.share = batch.first().and_then(|event| own_token_share(view, event.bus));
         }
         let outside_share = |bus| token_share(view, view.bus_by_uid(Uid(bus))?.account, self.deduplication_ids);
         for token in batch.iter_mut().filter_map(|admitted| admitted.token.as_mut()) {
@@ -40,8 +38,14 @@ impl EventPublisher {
             Placement::Once(_, token) if token.run_floor.is_none() => return placement,
             // The invoker has already checked the receiving account's quota.
             Placement::AnyGroup(EventOrigin::Delivery) => false,
-            Placement::OnceFromOutside(_, token) => {
-                token.share = outside_share(token.bus);
+            Placement::OnceFromOutside(group, token) => {
+                let is_keyed = batch.iter().any(|it| it.order.is_some());
+                let groups = |it: &Cluster| match is_keyed || group.0 as usize <= it.key_group_count() {
+                    true => sharing_groups(it),
+                    false => it.first_groups().len(),
+                };
+                let account = view.bus_by_uid(Uid(token.bus)).map(|bus| bus.account);
+                token.share = account.and_then(|account| share_among(view, account, self.deduplication_ids, &groups));
                 true
             }
             Placement::AnyGroup(EventOrigin::Caller)
@@ -75,12 +79,35 @@ impl EventPublisher {
     }
 }
 
+/// Like [`token_share`], for a token of Bascule's own.
+pub(super) fn own_token_share(view: &View, bus: Uid) -> Option<TokenShare> {
+    let share =
+        share_among(view, view.bus_by_uid(bus)?.account, OWN_TOKENS_LIMIT_COUNT, &|it| it.first_groups().len())?;
+    Some(TokenShare { is_own: true, ..share })
+}
+
+/// Returns the share of a token, if the cluster may have `capacity` of them.
 pub(super) fn token_share(view: &View, account: AccountId, capacity: u32) -> Option<TokenShare> {
+    share_among(view, account, capacity, &sharing_groups)
+}
+
+/// Returns among how many groups the capacity is divided. Client tokens and those of fixed groups are counted together, so
+/// they need the same limit, or one kind would crowd the other out.
+fn sharing_groups(cluster: &Cluster) -> usize {
+    cluster.settled_key_group_count().min(cluster.first_groups().len())
+}
+
+fn share_among(
+    view: &View,
+    account: AccountId,
+    capacity: u32,
+    groups: &dyn Fn(&Cluster) -> usize,
+) -> Option<TokenShare> {
     let cluster = view.cluster.as_ref().filter(|cluster| cluster.has(Feature::AccountQuotas))?;
     Some(TokenShare {
         account: account.number(),
         accounts: view.iam.account_count() as u32,
-        capacity: capacity / cluster.groups.len().max(1) as u32,
+        capacity: capacity / groups(cluster).max(1) as u32,
         is_own: false,
     })
 }

@@ -3,13 +3,11 @@
 use bascule_authz::permit::Permit;
 use bascule_model::uid::Sequence;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{Kind, Origin, OriginKind, Redeliver};
+use bascule_statemachine::codec::shard::{Origin, OriginKind, Redeliver};
 use bascule_statemachine::ports::query::StoredDeadLetter;
-use bascule_statemachine::shard::reply::Reply;
 use bascule_view::View;
 
 use super::entrance::{Audience, Content, NotAdmitted};
-use super::proposal::unexpected;
 use super::{EventPublisher, PutMode};
 use crate::error::EntryError;
 use crate::event_text::EventText;
@@ -56,14 +54,8 @@ impl EventPublisher {
                 Err(NotAdmitted::Encryption(error)) => return Err(error),
             };
         // An event that matches nothing must still leave the table.
-        let event = Some(admitted.take_event());
-        let (sequence, target) = (letter.sequence.0, letter.target.0);
-        let command = Redeliver { sequence, target, event, is_release: true, ..Redeliver::default() };
-        let sequence = match self.propose(letter.group, Kind::Redeliver(command)).await? {
-            Reply::Appended(sequences) => sequences.first().copied(),
-            other => return Err(unexpected(&[other])),
-        };
-        let Some(sequence) = sequence else { return Ok(Released::Gone) };
+        let command = Redeliver { event: Some(admitted.take_event()), is_release: true, ..Redeliver::default() };
+        let Some(sequence) = self.replace(letter, command).await? else { return Ok(Released::Gone) };
         self.report(view, &Origin::of(OriginKind::Release, String::new()), std::iter::once(&admitted));
         Ok(Released::Accepted(Some(sequence).filter(|sequence| sequence.0 > 0)))
     }

@@ -55,8 +55,8 @@ impl RunToken {
     #[must_use]
     pub fn of(view: &View, schedule: &Schedule, due: Millis) -> Option<Self> {
         let (name, account) = (scheduled_event_id(schedule.uid.0, due), schedule.account);
-        let groups = &view.cluster.as_ref()?.groups;
-        Some(Self { group: group_selector::group_for_key(groups, account, schedule_bus_uid(account), &name)?, name })
+        let group = group_selector::fixed_group(view.cluster.as_ref()?, account, schedule_bus_uid(account), &name)?;
+        Some(Self { group, name })
     }
 
     /// Returns its stored form, which also deletes the `obsolete` token.
@@ -72,6 +72,7 @@ impl RunToken {
             replaces: obsolete.map_or_else(Bytes::new, |(name, _)| Bytes::copy_from_slice(&name)),
             run_floor: Some(obsolete.map_or(0, |(_, recorded)| recorded.0)),
             share: None,
+            slot: None,
         }
     }
 }

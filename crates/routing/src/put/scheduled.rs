@@ -66,7 +66,7 @@ impl EventPublisher {
         };
         let admitted = self.admit(view, permitted, (id, id.arrival(), 0), content, Audience::Rule(rule)).await?;
         // All events of a rule go to one group, so that each token can replace the previous one.
-        let group = proposal::group_for_key(view, bus, &rule.uid.0.to_be_bytes())?;
+        let group = proposal::fixed_group(view, bus, &rule.uid.0.to_be_bytes())?;
         let token =
             Token { replaces: Bytes::copy_from_slice(&before), ..token(bus.uid, id, name, SCHEDULE_TOKEN_KEPT_MS) };
         self.store(view, &origin, &mut [admitted], Placement::Once(group, token)).await

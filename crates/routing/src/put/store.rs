@@ -9,14 +9,14 @@ use bascule_statemachine::codec::shard::{
 };
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::{Reply, TransferResult};
-use bascule_view::View;
+use bascule_view::{View, group_selector};
 use bytes::Bytes;
 use futures_util::future::join_all;
 
-use super::EventPublisher;
 use super::entrance::{Admitted, Transferred};
 use super::keys::{self, FailedKey};
-use super::proposal::{EventOrigin, group_for_key, unexpected};
+use super::proposal::{EventOrigin, unexpected};
+use super::{EventPublisher, slots};
 use crate::error::EntryError;
 use crate::limits::{ENCODED_EVENT_LIMIT_BYTES, PUT_OVERHEAD_LIMIT_BYTES};
 use crate::quotas::Exceeded;
@@ -46,16 +46,40 @@ fn split<'a>(view: &View, batch: &'a mut [Admitted], placement: &Placement) -> R
     };
     let mut parts: Vec<Part<'a>> = Vec::new();
     for admitted in batch.iter_mut().filter(|it| it.event.is_some() || (it.token.is_some() && it.result().is_ok())) {
-        let name = admitted.order.as_ref().map(|key| &key[..]).or(admitted.token.as_ref().map(|token| &token.mac[..]));
-        let own =
-            name.map(|name| group_for_key(view, view.bus_by_uid(admitted.bus).ok_or(EntryError::NoLeader)?, name));
-        let group = own.transpose()?.or(default);
-        match parts.iter_mut().find(|(other, _)| *other == group) {
-            Some((_, events)) => events.push(admitted),
-            None => parts.push((group, vec![admitted])),
-        }
+        let group = assign_slot(view, admitted)?.or(default);
+        add_to_part(&mut parts, group, admitted);
     }
     Ok(parts)
+}
+
+fn add_to_part<'a>(parts: &mut Vec<Part<'a>>, group: Option<GroupId>, admitted: &'a mut Admitted) {
+    match parts.iter_mut().find(|(other, _)| *other == group) {
+        Some((_, events)) => events.push(admitted),
+        None => parts.push((group, vec![admitted])),
+    }
+}
+
+/// Gives an event the slot of its key, or else of its own token, and returns the group that has the slot.
+fn assign_slot(view: &View, admitted: &mut Admitted) -> Result<Option<GroupId>, EntryError> {
+    let name = admitted.order.as_ref().map(|key| &key[..]).or(admitted.token.as_ref().map(|token| &token.mac[..]));
+    let Some(name) = name else { return Ok(None) };
+    let bus = view.bus_by_uid(admitted.bus).ok_or(EntryError::NoLeader)?;
+    let slot = group_selector::slot_of(bus.account, bus.uid, name);
+    admitted.slot = slots::stored(view, slot);
+    if let Some(token) = admitted.token.as_mut().filter(|_| admitted.order.is_none()) {
+        token.slot = admitted.slot;
+    }
+    slots::owner(view, slot).map(Some)
+}
+
+/// Returns the positions of the events that a group has turned away, because their slots have left it.
+fn moved_positions(reply: &Reply) -> Vec<usize> {
+    match reply {
+        Reply::Moved => vec![0],
+        Reply::Results(results) => (0..results.len()).filter(|at| results[*at].code() == StoreCode::Moved).collect(),
+        Reply::Transferred(results) => (0..results.len()).filter(|at| results[*at] == TransferResult::Moved).collect(),
+        _ => Vec::new(),
+    }
 }
 
 /// Refuses the entries of a call that no longer fit into one command, because escaping made the events grow.
@@ -83,7 +107,7 @@ fn command((group, part): &mut Part<'_>, placement: &Placement, origin: &Origin,
         Placement::Lane(_, command) => {
             let sequences = part.iter().map(|admitted| admitted.number).collect();
             let guard = |(position, admitted): (u32, &&mut Admitted)| {
-                Some(EventGuard { position, token: Some(admitted.token.clone()?) })
+                Some(EventGuard { position, token: Some(admitted.token.clone()?), skip: Vec::new() })
             };
             let guards = (0..).zip(part.iter()).filter_map(guard).collect();
             return Kind::AppendTransfer(AppendTransfer { events, sequences, origin, guards, ..command.clone() });
@@ -94,8 +118,11 @@ fn command((group, part): &mut Part<'_>, placement: &Placement, origin: &Origin,
         Placement::Call(attempt, _) => attempt.clone(),
         Placement::AnyGroup(_) => Bytes::new(),
     };
-    let guard =
-        |admitted: &&mut Admitted| EventGuard { position: admitted.number as u32, token: admitted.token.clone() };
+    let guard = |admitted: &&mut Admitted| EventGuard {
+        position: admitted.number as u32,
+        token: admitted.token.clone(),
+        skip: Vec::new(),
+    };
     let guards =
         (group.is_some() || !attempt.is_empty()).then(|| Guards { events: part.iter().map(guard).collect(), attempt });
     Kind::Append(Append { events, token: None, origin, guards, defers_index })
@@ -154,12 +181,41 @@ impl EventPublisher {
         debug_assert!(bytes < 2 * 1_048_576 + PUT_OVERHEAD_LIMIT_BYTES);
         let kind = command(&mut part, placement, origin, view);
         let reply = match (part.0, placement) {
-            (Some(group), Placement::Once(..)) => self.propose(group, kind).await,
+            (Some(group), Placement::Once(..)) => self.propose(group, kind.clone()).await,
             (group, Placement::AnyGroup(origin)) => self.propose_to(group, &kind, bytes, *origin).await,
             (group, _) => self.propose_to(group, &kind, bytes, EventOrigin::Caller).await,
         };
+        let moved = reply.as_ref().map(moved_positions).unwrap_or_default();
         let written = reply.and_then(|reply| self.set_outcomes(&mut part.1, placement, reply));
-        written.inspect_err(|error| part.1.iter_mut().for_each(|admitted| admitted.failure = Some(error.clone())))
+        written.inspect_err(|error| part.1.iter_mut().for_each(|admitted| admitted.failure = Some(error.clone())))?;
+        if moved.is_empty() { Ok(()) } else { self.append_moved(view, (part, kind, moved), placement, origin).await }
+    }
+
+    /// Sends the events at the `moved` positions of a command on to the groups that have their slots now.
+    fn append_moved<'a>(
+        &'a self,
+        view: &'a View,
+        ((asked, part), sent, moved): (Part<'a>, Kind, Vec<usize>),
+        placement: &'a Placement,
+        origin: &'a Origin,
+    ) -> PortFuture<'a, Result<(), EntryError>> {
+        let events = match sent {
+            Kind::Append(Append { events, .. }) | Kind::AppendTransfer(AppendTransfer { events, .. }) => events,
+            _ => Vec::new(),
+        };
+        // One view for all, so that the events of a key stay in one command.
+        let (latest, mut parts, mut placed) = (self.view_store.current(), Vec::new(), Ok(()));
+        for (_, (admitted, event)) in part.into_iter().zip(events).enumerate().filter(|(at, _)| moved.contains(at)) {
+            admitted.event = Some(event);
+            match admitted.slot.zip(asked).and_then(|(slot, asked)| slots::next_group(&latest, slot, asked)) {
+                Some(group) => add_to_part(&mut parts, Some(group), admitted),
+                None => (admitted.failure, placed) = (Some(EntryError::NoLeader), Err(EntryError::NoLeader)),
+            }
+        }
+        Box::pin(async move {
+            let appends: Vec<_> = parts.into_iter().map(|part| self.append(view, part, placement, origin)).collect();
+            join_all(appends).await.into_iter().chain([placed]).collect()
+        })
     }
 
     fn set_outcomes(&self, part: &mut [&mut Admitted], placement: &Placement, reply: Reply) -> Result<(), EntryError> {
@@ -169,6 +225,7 @@ impl EventPublisher {
                 let unstored = part.iter_mut().zip(sequences).filter(|(_, sequence)| sequence.0 == 0);
                 unstored.for_each(|(admitted, _)| admitted.reject());
             }
+            Reply::Moved => {}
             Reply::Repeated(_) => part.iter_mut().for_each(|admitted| admitted.outcome = Transferred::Repeated),
             Reply::Results(results) if results.len() == part.len() => {
                 for (at, result) in results.iter().enumerate() {
@@ -179,7 +236,7 @@ impl EventPublisher {
             Reply::Transferred(results) if results.len() == part.len() => {
                 for (admitted, result) in part.iter_mut().zip(results) {
                     match result {
-                        TransferResult::Stored => {}
+                        TransferResult::Stored | TransferResult::Moved => {}
                         TransferResult::Repeated => admitted.outcome = Transferred::Repeated,
                         TransferResult::BelowFloor => admitted.outcome = Transferred::BelowFloor,
                         TransferResult::NoRoom => admitted.reject(),
@@ -201,7 +258,7 @@ impl EventPublisher {
     fn set_outcome(&self, admitted: &mut Admitted, result: &StoreResult, earlier: &[&mut Admitted]) {
         admitted.sequence = result.sequence;
         match result.code() {
-            StoreCode::Stored => {}
+            StoreCode::Stored | StoreCode::Moved => {}
             StoreCode::Repeated => {
                 (admitted.outcome, admitted.key.id) =
                     (Transferred::Repeated, EventId::from_slice(&result.id).unwrap_or_default())

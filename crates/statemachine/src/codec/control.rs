@@ -13,6 +13,7 @@ pub mod credentials;
 mod destinations;
 pub mod findings;
 pub mod keys;
+pub mod layout;
 pub mod log_sources;
 mod membership;
 pub mod move_tasks;

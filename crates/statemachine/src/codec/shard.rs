@@ -16,6 +16,7 @@ pub mod replay;
 pub mod reply;
 mod send;
 mod size;
+pub mod slots;
 mod stamp;
 mod token;
 mod transfer;
@@ -30,7 +31,8 @@ pub use body::{BodyRef, BodyRow, PageRow};
 pub use history::{Attempt, AttemptResult, Attempts, Origin, OriginKind};
 pub use meta::MetaRow;
 pub use order::{
-    ChainRow, EventName, FifoMessage, FifoReceive, KeyHead, KeyHeads, OrderStamp, UnblockKey, public_sequence,
+    ChainRow, EventName, FifoMessage, FifoReceive, KeyHead, KeyHeads, OrderStamp, SEQUENCE_COUNTER, UnblockKey,
+    public_sequence,
 };
 pub use receive::{Receipt, Receive, Redrive, Settle, Settlement};
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
@@ -75,7 +77,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52, 53, 54, 55"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52, 53, 54, 55, 56"
     )]
     pub kind: Option<Kind>,
 }
@@ -158,6 +160,9 @@ pub enum Kind {
     /// Passes an operator's request on to the leader. Since feature level 3.
     #[prost(message, tag = "55")]
     UnblockKey(UnblockKey),
+    /// Takes one step of a move of slots. Since feature level 4.
+    #[prost(message, tag = "56")]
+    MoveSlots(slots::MoveSlots),
 }
 
 /// Stores new events from one or more calls.

@@ -40,7 +40,8 @@ pub(super) fn assign(ctx: &mut CommandContext<'_, '_>, assign: &wire::Assign) ->
 
 /// Returns all group ids in order, starting with the control group.
 pub(super) fn groups(ctx: &CommandContext<'_, '_>) -> Vec<u32> {
-    [GroupId::CONTROL.0].into_iter().chain(ctx.meta.groups.iter().copied()).collect()
+    let new = ctx.meta.layout.iter().flat_map(|layout| &layout.new_groups).map(|new| new.group);
+    [GroupId::CONTROL.0].into_iter().chain(ctx.meta.groups.iter().copied()).chain(new).collect()
 }
 
 /// Rejects the removal of a node that is still assigned to a group.

@@ -11,7 +11,7 @@ use crate::codec::control::rows::{DeletedRow, MetaRow, OrganizationRow};
 use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
-use crate::control::{Error, bus, destination, membership, organization, resource_users, state};
+use crate::control::{Error, bus, destination, growth, membership, organization, resource_users, state};
 use crate::key::{Key, Part};
 use crate::level::{self, Feature};
 use crate::table_ids::Table;
@@ -54,6 +54,7 @@ pub(super) fn init(
         rotation: None,
         ordering_since_ms: 0,
         ordering_secret: None,
+        layout: Feature::Growth.is_enabled_at(init.level).then(|| growth::first_layout(&init.groups)),
     };
     let default =
         wire::Bus { name: BusName::DEFAULT.to_owned(), data_key: init.data_key.clone(), ..wire::Bus::default() };
@@ -118,6 +119,9 @@ pub(super) fn raise_level(
     let is_indexed = ctx.has(Feature::ResourceRelations);
     if !ctx.has(Feature::Ordering) && Feature::Ordering.is_enabled_at(raise.level) {
         ctx.meta.ordering_since_ms = ctx.now_ms;
+    }
+    if !ctx.has(Feature::Growth) && Feature::Growth.is_enabled_at(raise.level) {
+        ctx.meta.layout.get_or_insert_default().upgraded_ms = ctx.now_ms;
     }
     ctx.meta.level = raise.level;
     if !is_indexed {

@@ -23,10 +23,12 @@ mod document;
 pub mod encryption_key;
 mod epoch;
 mod event_source;
+mod growth;
 mod iam_commands;
 pub mod identity;
 mod join;
 pub mod key_alias;
+mod layout;
 pub mod limits;
 mod link_token;
 pub mod log_group;
@@ -245,6 +247,8 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::ReencryptSecret(secret) => data_key::reencrypt(ctx, secret),
         Kind::PutResource(put) => resource::put(ctx, put),
         Kind::DeleteResource(key) => resource::delete(ctx, key),
+        Kind::Grow(grow) => growth::grow(ctx, *grow),
+        Kind::AdvanceGrowth(it) => growth::advance(ctx, it.step.as_ref().ok_or(Error::NewerCommand)?),
         Kind::RaiseLevel(raise) => cluster::raise_level(ctx, raise),
     }
 }

@@ -54,6 +54,8 @@ codes! {
     ScheduleBytes = 70, "bytes of schedule settings and input per {}";
     BeingDeleted = 71, "is being deleted. Wait until it is gone, and create it again";
     ScheduleTargets = 72, "different schedule targets per account";
+    GroupCountRange = 80, "it must be {} to {}: shard groups cannot be removed";
+    KeyGroupCountRange = 81, "it must be {} to {}: a cluster cannot have fewer key groups than now, or more than shard groups";
 }
 
 impl RefusalCode {

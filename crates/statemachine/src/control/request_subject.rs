@@ -79,6 +79,8 @@ impl Subjects<'_> {
             | Kind::RevokeCertificates(_)
             | Kind::Rotate(_)
             | Kind::RaiseLevel(_)
+            | Kind::Grow(_)
+            | Kind::AdvanceGrowth(_)
             | Kind::Init(_)
             | Kind::CreateDestination(_)
             | Kind::UpdateDestination(_)

@@ -70,7 +70,10 @@ pub fn root_wrapped_key(key: &Key, row: &Bytes) -> Result<Option<(Bytes, Bytes)>
 fn restored_meta(meta: MetaRow) -> Result<MetaRow, Error> {
     let next = u16::try_from(meta.incarnation).ok().and_then(|incarnation| incarnation.checked_add(1));
     // The new cluster has its own CA and node keys, so the original's rotations do not apply.
-    Ok(MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation: None, ..meta })
+    let mut meta = MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation: None, ..meta };
+    // Groups that were being created are empty, and their first voters are the original's nodes.
+    meta.layout.iter_mut().for_each(|layout| layout.new_groups.clear());
+    Ok(meta)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ mod codec_refusals;
 mod commands;
 mod epochs;
 mod event_sources;
+mod growth;
 mod iam;
 mod identities;
 mod levels;

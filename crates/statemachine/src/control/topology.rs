@@ -8,6 +8,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 
 use crate::codec::CodecError;
+use crate::codec::control::layout::GroupLayout;
 use crate::codec::control::rotation::RotationState;
 use crate::codec::control::rows::{MetaRow, NodeRow, OrderingSecret};
 use crate::codec::control::{NodeFacts, NodeState};
@@ -25,6 +26,8 @@ pub struct Cluster {
     pub scope: Scope,
     /// Its shard groups, ascending.
     pub groups: Vec<GroupId>,
+    /// Which of them take which events.
+    pub layout: GroupLayout,
     /// Its quotas.
     pub quotas: Quotas,
     /// Group time of the last control entry.
@@ -65,6 +68,7 @@ impl Cluster {
             id: ClusterId::from_slice(&row.cluster_id)?,
             scope: Scope::new(&row.partition, &row.region, account).ok()?,
             groups: row.groups.iter().map(|group| GroupId(*group)).collect(),
+            layout: row.layout.as_deref().cloned().unwrap_or_default(),
             quotas: row.quotas.map(state::quotas).unwrap_or_default(),
             time_ms: row.time_ms,
             placement: ControlIndex(row.placement_at),

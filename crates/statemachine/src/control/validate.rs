@@ -17,6 +17,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::PutRule(rule) => RuleState::try_from(rule.state).is_ok(),
         Kind::CreateConnection(create) => auth(create.auth.as_ref()),
         Kind::UpdateConnection(update) => auth(update.auth.as_ref()),
+        Kind::AdvanceGrowth(advance) => advance.step.is_some(),
         Kind::Rotate(rotate) => rotate.action.is_some(),
         Kind::ChangeNode(change) => NodeState::try_from(change.state).is_ok(),
         Kind::ChangeKey(command) => command.change.is_some(),
@@ -31,6 +32,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         | Kind::AnchorAuditLog(_)
         | Kind::Assign(_)
         | Kind::RaiseLevel(_)
+        | Kind::Grow(_)
         | Kind::UpdateClusterSettings(_)
         | Kind::AddLogSource(_)
         | Kind::PutResource(_)

@@ -21,6 +21,15 @@ levels! {
     struct Init: Base {
         cluster_id, incarnation, partition, region, groups, quotas, data_key, organization, first, level: Levels,
     };
+    struct layout::GroupLayout: Growth {
+        new_groups, earlier_counts, closed_groups, key_groups, wanted_key_groups, owners, destinations, announced_ms,
+        upgraded_ms,
+    };
+    struct layout::GroupCount: Growth { groups, until_ms };
+    struct layout::Grow: Growth { groups, key_groups };
+    struct layout::AdvanceGrowth: Growth { step };
+    oneof layout::GrowthStep: Growth { ListGroups, SpreadSlots, Open, FinishSlots };
+    struct layout::FinishSlots: Growth { group, slots };
     struct RaiseLevel: Levels { level, build, placement_at };
     struct ClusterSettings: ClusterSettings {
         require_read_access, require_target_roles, require_log_groups, isolate_accounts: AccountIsolation,
@@ -129,6 +138,7 @@ levels! {
         UpdateAccountQuotas: AccountQuotas,
         ReleaseIdentity: UniqueIdentities,
         RecordRuns: ScheduleRuns,
+        Grow: Growth, AdvanceGrowth: Growth,
     };
     enum credentials::StoredParameterLocation: Base { Unspecified, Header, Query, Body };
     struct credentials::Parameter: Base { place as credentials::StoredParameterLocation, name, value, hidden };

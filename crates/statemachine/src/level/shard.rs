@@ -16,7 +16,7 @@ levels! {
         ControlReplay: Replays, AdvanceReplay: Replays, ForgetReplay: Replays, AuditRecord: AuditRecords,
         AppendLog: LogGroups, CountUsage: AccountQuotas,
         AppendTransfer: Regions, Attempts: History,
-        CloseAttempt: Ordering, ExpireTokens: Ordering, UnblockKey: Ordering,
+        CloseAttempt: Ordering, ExpireTokens: Ordering, UnblockKey: Ordering, MoveSlots: Growth,
     };
     struct Stamp: Base {
         control_index, rules, direct, hops, archives: Archives, violation: EventValidation,
@@ -66,7 +66,7 @@ levels! {
     struct MetaRow: Base {
         next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns,
         usage: AccountQuotas, tokens_from_ms: AccountQuotas, bodies: SharedBodies,
-        attempts_from: Ordering, closed_until_ms: Ordering,
+        attempts_from: Ordering, closed_until_ms: Ordering, leaving_slots: Growth, slot_tokens_until_ms: Growth,
     };
     struct CountUsage: AccountQuotas {};
     struct UsageCursor: AccountQuotas { stage, owner, sequence };
@@ -97,7 +97,7 @@ levels! {
         Deposed, Refused as reply::RejectionCode, Appended, Repeated, TokenReused, TokensFull, Checkpointed, Detached,
         Attached, Placed, Received, NoQueue, Settled, TombstoneAdded, Expired, Measured: QueueSettings, Replay: Replays,
         Transferred: Regions, Noted: History,
-        Results: Ordering,
+        Results: Ordering, Moved: Growth,
     };
     enum reply::RejectionCode: Base { Unspecified, Incomplete, Unsorted, TooMany, NoUid };
     struct reply::Appended: Base { sequences };
@@ -121,7 +121,9 @@ levels! {
     };
     struct Measure: QueueSettings { queue };
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
-    struct Token: Base { bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns, share: AccountQuotas };
+    struct Token: Base {
+        bus, mac, content, event_id, kept_ms, replaces, run_floor: ScheduleRuns, share: AccountQuotas, slot: Growth,
+    };
     struct TokenShare: AccountQuotas { account, accounts, capacity, is_own };
     struct TokenRow: Base {
         event_id, content, until_ms,
@@ -144,10 +146,10 @@ levels! {
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
     enum reply::TransferResultCode: Regions {
         Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation,
-        TokenReused: ForwardedTokens, TokensFull: ForwardedTokens,
+        TokenReused: ForwardedTokens, TokensFull: ForwardedTokens, Moved: Growth,
     };
 
-    struct OrderStamp: Ordering { key, targets, destinations: DestinationOrder };
+    struct OrderStamp: Ordering { key, targets, destinations: DestinationOrder, slot: Growth };
     struct ChainRow: Ordering { head, followers, due_ms };
     struct UnblockKey: Ordering { target, event, gives_up };
     struct EventName: Ordering { bus, first, second };
@@ -156,12 +158,19 @@ levels! {
     struct FifoMessage: Ordering { group, control_index, received_ms };
     struct FifoReceive: Ordering { heads_only, attempt };
     struct Guards: Ordering { events, attempt };
-    struct EventGuard: Ordering { position, token };
+    struct EventGuard: Ordering { position, token, skip: Growth };
     struct StoreResults: Ordering { results };
     struct StoreResult: Ordering { code as StoreCode, position, id, sequence };
     enum StoreCode: Ordering {
-        Unspecified, Stored, Repeated, TokenReused, TokensFull, NoRoom, PredecessorFailed, AttemptClosed,
+        Unspecified, Stored, Repeated, TokenReused, TokensFull, NoRoom, PredecessorFailed, AttemptClosed, Moved: Growth,
     };
+    struct slots::MoveSlots: Growth { step };
+    oneof slots::MoveStep: Growth { RaiseSequence, Prepare, Pin, Close, Unpin };
+    struct slots::Slots: Growth { slots, tokens_until_ms };
+    struct slots::KeyPins: Growth { pins };
+    struct slots::KeyPin: Growth { slot, key, targets };
+    struct slots::LeavingSlotRow: Growth { is_closed, tokens_until_ms };
+    struct slots::PinRow: Growth { targets };
 }
 
 /// The most messages that a receive may ask for with each feature, in rising order.

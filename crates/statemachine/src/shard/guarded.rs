@@ -2,7 +2,7 @@
 
 use super::apply_context::ShardApplyContext;
 use super::reply::Reply;
-use super::{Error, append, put_attempts, quarantine, token};
+use super::{Error, append, leaving_slots, put_attempts, quarantine, token};
 use crate::codec::shard::{Event, Guards, StoreCode, StoreResult, Token, TokenRow, public_sequence};
 
 pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, events: &[Event], guards: &Guards) -> Result<Reply, Error> {
@@ -15,9 +15,9 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, events: &[Event], guar
         } else if key.is_some_and(|key| failed_keys.contains(&key)) {
             token::refused(StoreCode::PredecessorFailed)
         } else {
-            store(ctx, event, guard.token.as_deref())?
+            store(ctx, event, guard.token.as_deref(), &guard.skip)?
         };
-        failed_keys.extend(key.filter(|_| result.id.is_empty()));
+        failed_keys.extend(key.filter(|_| result.id.is_empty() && result.code() != StoreCode::Moved));
         results.push(StoreResult { position: guard.position, ..result });
     }
     put_attempts::record(ctx, &guards.attempt, &results);
@@ -25,25 +25,36 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, events: &[Event], guar
     Ok(Reply::Results(results))
 }
 
-/// Appends one event, unless its token is known or it has no room.
+/// Appends one event, unless its token is known, its key has left the group or it has no room.
 pub(super) fn store(
     ctx: &mut ShardApplyContext<'_, '_>,
     event: &Event,
     token: Option<&Token>,
+    skip: &[u64],
 ) -> Result<StoreResult, Error> {
+    let slot = leaving_slots::slot_of(event, token);
+    let has_left = leaving_slots::has_left(ctx, event, slot)?;
     if let Some(token) = token
         && let Some(result) = token::result_unless_new(ctx, token)?
+        && !(has_left && result.code() == StoreCode::TokensFull)
     {
         return Ok(result);
+    }
+    if has_left {
+        return Ok(token::refused(StoreCode::Moved));
     }
     if quarantine::lacks_room(ctx, event)? {
         return Ok(token::refused(StoreCode::NoRoom));
     }
-    let sequence = append::append_event(ctx, event, &[])?;
+    let sequence = append::append_event(ctx, event, skip)?;
+    if sequence > 0 && !skip.is_empty() {
+        ctx.skip_targets(sequence, skip);
+    }
     let keyed = event.stamp.as_ref().filter(|stamp| stamp.order.is_some() && stamp.quarantine().is_none());
     let sequence = keyed.map_or(0, |stamp| public_sequence(stamp.control_index, sequence));
     if let Some(token) = token {
         token::record(ctx, token, TokenRow { sequence, ..TokenRow::default() })?;
+        leaving_slots::expect_repeats(ctx, slot, token.kept_ms)?;
     }
     Ok(StoreResult { code: StoreCode::Stored.into(), position: 0, id: event.event_id.clone(), sequence })
 }

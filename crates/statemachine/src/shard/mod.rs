@@ -25,6 +25,7 @@ mod fifo;
 pub mod forward;
 mod guarded;
 mod lanes;
+mod leaving_slots;
 pub mod messages;
 pub mod new_events;
 mod ordered;
@@ -43,6 +44,7 @@ mod rows;
 mod send;
 pub mod sequence_bound;
 mod size;
+pub mod slot_mover;
 pub mod stored;
 #[cfg(test)]
 mod tests;
@@ -147,6 +149,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::CloseAttempt(token) => put_attempts::close(ctx, token),
         Kind::ExpireTokens(_) => put_attempts::expire(ctx),
         Kind::UnblockKey(request) => ordered::unblock(ctx, request),
+        Kind::MoveSlots(it) => leaving_slots::step(ctx, it.step.as_ref().ok_or(Error::NewerBuild)?),
         Kind::AppendTransfer(command) => transfer::append(ctx, command, transfer::LIMITS),
         Kind::Checkpoint(checkpoint) => checkpoint::checkpoint(ctx, checkpoint),
         Kind::Detach(detach) => lanes::detach(ctx, detach),

@@ -13,7 +13,7 @@ use bascule_model::uid::{Sequence, Uid};
 use super::apply_context::{ShardApplyContext, stamp};
 use super::chain::{Chain, INCONSISTENT};
 use super::reply::{Effect, HeadNews, Reply};
-use super::{Error, blocked_keys, event_rows, read, references};
+use super::{Error, blocked_keys, event_rows, leaving_slots, read, references};
 use crate::codec::shard::{ChainRow, FinalStatus, OrderStamp, Outcome, RefRow, Stamp, UnblockKey};
 use crate::key::{Key, Part};
 use crate::limits::CANCEL_FOLLOWERS_LIMIT_ROWS;
@@ -31,6 +31,7 @@ pub(super) fn join(
 ) -> Result<(u32, bool), Error> {
     let (mut owners, mut waits) = (0, false);
     let Some(order) = &stamp.order else { return Ok((owners, waits)) };
+    leaving_slots::pin(ctx, order.slot, &order.key, &order.targets)?;
     let mut joined = BTreeSet::new();
     for &target in order.targets.iter().filter(|target| skip.binary_search(target).is_err()) {
         if let Some(destination) = order.destination_of(target).filter(|it| joined.insert(*it)) {

@@ -15,12 +15,15 @@ use super::{Error, read, rows, token};
 use crate::codec;
 use crate::codec::shard::{MetaRow, StoreCode, StoreResult, StoreResults, Token, TokenRow};
 use crate::key::{Key, Part, Range};
-use crate::limits::{EXPIRE_TOKENS_LIMIT_ROWS, PUT_ATTEMPT_KEPT_MS, PUT_ATTEMPT_PERIOD_MS};
+use crate::limits::{EXPIRE_TOKENS_LIMIT_ROWS, PUT_ATTEMPT_KEPT_MS, PUT_ATTEMPT_PERIOD_MS, SHARD_GROUPS_LIMIT_COUNT};
 use crate::ports::tables::Read;
 use crate::table_ids::Table;
 
 /// A closed attempt is a token of this bus.
 pub const CLOSED_ATTEMPTS_BUS: u64 = u64::MAX - 1;
+
+/// Two commands of a put, and one for each time that its events were turned away.
+const MOST_COMMANDS: usize = 2 + SHARD_GROUPS_LIMIT_COUNT as usize;
 
 /// The start of an attempt's keys. The period comes first, so that old rows need no index to be found.
 fn prefix(period: u64, mac: [u8; 16]) -> [u64; 2] {
@@ -44,7 +47,7 @@ pub(super) fn record(ctx: &mut ShardApplyContext<'_, '_>, attempt: &[u8], result
         .filter(|result| matches!(result.code(), StoreCode::Stored | StoreCode::Repeated))
         .cloned()
         .collect();
-    // A put can send two commands to one group: its events with a key, and the others.
+    // A put can send several commands to one group: its events with a key, the others, and those whose slot has moved.
     let Some(position) = results.first().map(|first| u64::from(first.position)) else { return };
     let [first, second] = prefix(ctx.meta.time_ms / PUT_ATTEMPT_PERIOD_MS, mac);
     ctx.put(Key::new(Table::PutAttempts, [first, second, position].map(Part::Number)), &StoreResults { results });
@@ -59,7 +62,9 @@ pub(super) fn close(ctx: &mut ShardApplyContext<'_, '_>, token: &Token) -> Resul
     let (now_ms, mut results) = (ctx.meta.time_ms, Vec::new());
     ctx.meta.closed_until_ms = ctx.meta.closed_until_ms.max(now_ms.saturating_add(token.kept_ms));
     for period in oldest_period(now_ms)..=now_ms / PUT_ATTEMPT_PERIOD_MS {
-        for (_, row) in ctx.scan(&Range::all(Table::PutAttempts, prefix(period, token::mac_of(token)?)), 2)? {
+        for (_, row) in
+            ctx.scan(&Range::all(Table::PutAttempts, prefix(period, token::mac_of(token)?)), MOST_COMMANDS)?
+        {
             results.extend(codec::decode::<StoreResults>(&row)?.results);
         }
     }

@@ -27,6 +27,8 @@ pub enum Reply {
     TokenReused,
     /// The client token table is full. Nothing was appended.
     TokensFull,
+    /// The event belongs to the destination of its slot. Nothing was appended.
+    Moved,
     /// The reply to a checkpoint.
     Checkpointed {
         /// The new watermark. If the step limit kept it below the requested value, propose it again.
@@ -73,7 +75,7 @@ pub enum Reply {
     },
     /// The result of each event of a transfer, in order.
     Transferred(Vec<TransferResult>),
-    /// The attempts were passed on to the history, or the request to the leader.
+    /// The command has no result: attempts for the history, a request to the leader, or a step of a move.
     Noted,
     /// The result of each event or message, in order; or the events that a closed attempt has stored.
     Results(Vec<StoreResult>),
@@ -94,6 +96,8 @@ pub enum TransferResult {
     TokenReused,
     /// There is no room for its client token. It was not stored.
     TokensFull,
+    /// It belongs to the destination of its slot. It was not stored.
+    Moved,
 }
 
 /// Why a command is invalid.

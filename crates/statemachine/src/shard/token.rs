@@ -8,7 +8,7 @@ use crate::key::{Part, Range};
 use crate::limits::{OUTSIDE_TOKENS_LIMIT_ROWS, TOKEN_SWEEP_AHEAD_MS, TOKEN_SWEEP_LIMIT_ROWS, TOKENS_LIMIT_ROWS};
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::Reply;
-use crate::shard::{Error, append, quarantine, rows, usage};
+use crate::shard::{Error, append, leaving_slots, quarantine, rows, usage};
 use crate::table_ids::Table;
 
 const INCONSISTENT: Error = Error::Inconsistent { table: Table::Tokens, invariant: "SH-9" };
@@ -43,9 +43,12 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
     let is_outside =
         append.origin.as_ref().is_some_and(|origin| matches!(origin.kind(), OriginKind::Webhook | OriginKind::Partner));
     let limit = if is_outside { OUTSIDE_TOKENS_LIMIT_ROWS } else { TOKENS_LIMIT_ROWS };
+    let slot = append.events.first().and_then(|event| leaving_slots::slot_of(event, Some(token)));
+    let has_left = append.events.first().map_or(Ok(false), |event| leaving_slots::has_left(ctx, event, slot))?;
     match find(ctx, token, limit)? {
         Lookup::Known(row) if row.content != token.content => return Ok(Reply::TokenReused),
         Lookup::Known(row) => return row.event_id.as_ref().try_into().map(Reply::Repeated).map_err(|_| INCONSISTENT),
+        _ if has_left => return Ok(Reply::Moved),
         Lookup::Full => return Ok(Reply::TokensFull),
         Lookup::New => {}
     }
@@ -56,6 +59,7 @@ pub(super) fn append(ctx: &mut ShardApplyContext<'_, '_>, append: &Append, token
         return Ok(Reply::Appended(vec![Sequence(0)]));
     }
     record(ctx, token, TokenRow::default())?;
+    leaving_slots::expect_repeats(ctx, slot, token.kept_ms)?;
     append::append(ctx, append)
 }
 
@@ -210,6 +214,7 @@ mod tests {
             replaces: replaces.map_or_else(Bytes::new, |mac| Bytes::copy_from_slice(&[mac; 16])),
             run_floor: None,
             share: None,
+            slot: None,
         };
         let append =
             Append { events: wanted.then_some(event).into_iter().collect(), token: Some(token), ..Append::default() };

@@ -13,11 +13,12 @@ mod tests;
 use crate::codec::shard::{AppendTransfer, Event, StoreCode, Token, TransferLaneRow};
 use crate::key::Range;
 use crate::limits::{
-    TRANSFER_GROUP_LIMIT_ROWS, TRANSFER_LANE_KEPT_MS, TRANSFER_LANE_LIMIT_ROWS, TRANSFER_SWEEP_LIMIT_ROWS,
+    TRANSFER_GROUP_LIMIT_ROWS, TRANSFER_LANE_KEPT_MS, TRANSFER_LANE_LIMIT_ROWS, TRANSFER_REPEAT_MS,
+    TRANSFER_SWEEP_LIMIT_ROWS,
 };
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Reply, ShardRejection, TransferResult};
-use crate::shard::{Error, append, guarded, quarantine, rows};
+use crate::shard::{Error, append, guarded, leaving_slots, quarantine, rows};
 use crate::table_ids::Table;
 
 /// A lane's last use is kept in hours, so that few transfers move its row in the index by age.
@@ -112,15 +113,17 @@ fn store(
             return Ok(TransferResult::Repeated);
         }
     }
-    let result = match guarded::store(ctx, event, token)?.code() {
+    let result = match guarded::store(ctx, event, token, &[])?.code() {
         StoreCode::Stored => TransferResult::Stored,
         StoreCode::Repeated => TransferResult::Repeated,
+        StoreCode::Moved => return Ok(TransferResult::Moved),
         StoreCode::NoRoom => return Ok(TransferResult::NoRoom),
         StoreCode::TokenReused => return Ok(TransferResult::TokenReused),
         StoreCode::TokensFull => return Ok(TransferResult::TokensFull),
         StoreCode::Unspecified | StoreCode::PredecessorFailed | StoreCode::AttemptClosed => return Err(inconsistent()),
     };
     if let Some(key) = key {
+        leaving_slots::expect_repeats(ctx, leaving_slots::slot_of(event, token), TRANSFER_REPEAT_MS)?;
         ctx.mark(key);
         lane.row.arrivals += 1;
         lane.row.scan_from = lane.row.scan_from.min(sequence);

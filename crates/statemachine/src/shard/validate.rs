@@ -1,14 +1,15 @@
 //! Validates an entry's commands before they change any rows.
 
 use crate::codec::shard::replay::ReplayedEvent;
+use crate::codec::shard::slots::MoveStep;
 use crate::codec::shard::{
     Append, AppendLog, AppendTransfer, Command, DetachReason, Entry, Event, FinalStatus, Kind, NewMessage, Redeliver,
     Settle, Stamp, Token,
 };
 use crate::limits::{
     CHECKPOINT_OUTCOMES_LIMIT_ROWS, DETACH_PENDING_LIMIT_ROWS, EXPIRE_LIMIT_ROWS, LOG_APPEND_LIMIT_ROWS,
-    RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS, SETTLE_LIMIT_ROWS, STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT,
-    TOKEN_LIMIT_MS, TRANSFER_LIMIT_EVENTS,
+    MOVE_PINS_LIMIT_ROWS, RECEIVE_LIMIT_ROWS, SEND_LIMIT_ROWS, SETTLE_LIMIT_ROWS, SLOTS_COUNT,
+    STAMP_ARCHIVES_LIMIT_COUNT, STAMP_UIDS_LIMIT_COUNT, TOKEN_LIMIT_MS, TRANSFER_LIMIT_EVENTS,
 };
 use crate::shard::Error;
 use crate::shard::replay::STEP_LIMIT_EVENTS;
@@ -27,6 +28,7 @@ pub(super) fn kind(command: &Command) -> Option<&Kind> {
             FinalStatus::try_from(outcome.terminal).is_ok_and(|terminal| terminal != FinalStatus::Unspecified)
         }),
         Kind::Detach(detach) => DetachReason::try_from(detach.why).is_ok_and(|why| why != DetachReason::Unspecified),
+        Kind::MoveSlots(command) => command.step.is_some(),
         _ => true,
     })
 }
@@ -68,6 +70,7 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
         Kind::AuditRecord(_) | Kind::Attempts(_) | Kind::CountUsage(_) | Kind::ExpireTokens(_) => None,
         Kind::CloseAttempt(token) => of_token(token),
         Kind::UnblockKey(request) => uid(request.target),
+        Kind::MoveSlots(command) => of_move(command.step.as_ref()?),
         Kind::Measure(measure) => uid(measure.queue),
         Kind::SendMessages(send) => uid(send.queue)
             .or(most(send.messages.len(), SEND_LIMIT_ROWS))
@@ -87,11 +90,28 @@ fn of_append(append: &Append) -> Option<ShardRejection> {
         (None, Some(guards))
             if guards.events.len() == append.events.len() && matches!(guards.attempt.len(), 0 | 16) =>
         {
-            guards.events.iter().find_map(|guard| of_token(guard.token.as_ref()?))
+            let unsorted = guards.events.iter().any(|guard| !guard.skip.is_sorted_by(|a, b| a < b));
+            let of_tokens = guards.events.iter().find_map(|guard| of_token(guard.token.as_ref()?));
+            of_tokens.or(unsorted.then_some(ShardRejection::Unsorted))
         }
         (None, Some(_)) => Some(ShardRejection::Incomplete),
     };
     of_tokens.or_else(|| of_events(&append.events))
+}
+
+fn of_move(step: &MoveStep) -> Option<ShardRejection> {
+    match step {
+        MoveStep::RaiseSequence(_) => None,
+        MoveStep::Prepare(it) | MoveStep::Close(it) => {
+            it.slots.iter().any(|slot| *slot >= SLOTS_COUNT).then_some(ShardRejection::TooMany)
+        }
+        MoveStep::Pin(it) | MoveStep::Unpin(it) if it.pins.len() > MOVE_PINS_LIMIT_ROWS => {
+            Some(ShardRejection::TooMany)
+        }
+        MoveStep::Pin(it) | MoveStep::Unpin(it) => {
+            it.pins.iter().any(|pin| pin.key.len() != 16).then_some(ShardRejection::Incomplete)
+        }
+    }
 }
 
 fn of_token(token: &Token) -> Option<ShardRejection> {

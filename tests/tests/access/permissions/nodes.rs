@@ -114,8 +114,9 @@ fn audit_proofs(cluster: &str) -> [Row; 4] {
     ]
 }
 
-fn settings(cluster: &str) -> [Row; 2] {
+fn settings(cluster: &str) -> [Row; 3] {
     [
+        row!(GrowCluster { group_count: 257 } => [("bascule:GrowCluster", cluster)]).then_refused("VALIDATION_FAILED"),
         row!(DescribeClusterSettings {} => [("bascule:DescribeClusterSettings", cluster)]),
         row!(UpdateClusterSettings { require_target_roles: Some(false) } => [
             ("bascule:UpdateClusterSettings", cluster),

@@ -7,6 +7,7 @@ use std::fs;
 use std::sync::Arc;
 
 use bascule_keyring::ordering::OrderingSecrets;
+use bascule_statemachine::control::topology;
 use bytes::Bytes;
 
 use bascule_api::admin::v1::{Backup, BackupReport};
@@ -108,7 +109,9 @@ async fn write_groups(
         batch.changes.sort();
         databases.tables.commit(group, batch, applied.clone()).map_err(disk_error)?;
     }
-    for group in (0..=settings.node.groups).map(GroupId) {
+    let cluster = topology::cluster(&*databases.tables.view(GroupId::CONTROL).map_err(disk_error)?);
+    let shards = cluster.map_err(|error| source.error(error))?.map_or(0, |cluster| cluster.groups.len() as u32);
+    for group in (0..=shards.max(settings.node.groups)).map(GroupId) {
         databases.tables.flush(group).map_err(disk_error)?;
         start_log(LogStore::new(Arc::clone(&databases.log) as _, group), settings.node.id).await.map_err(disk_error)?;
     }

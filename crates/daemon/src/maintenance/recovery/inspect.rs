@@ -8,6 +8,7 @@ use bascule_api::admin::v1::RecoveryReport;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId};
 use bascule_replication::survivor::StoredReplicas;
 use bascule_statemachine::control::state;
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 use bascule_storage::recovery::read_only;
 use bascule_view::View;
 
@@ -32,7 +33,7 @@ pub fn inspect(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Resul
     let is_multi_node = |_: &_| true;
     let options = databases::open_options(identity, &cipher, (false, settings.compression), &is_multi_node);
     let paths = databases::storage_paths(&settings.node.data);
-    let opened = read_only::open(&paths, &options, identity.groups, Arc::clone(&env.clock), &spawn);
+    let opened = read_only::open(&paths, &options, SHARD_GROUPS_LIMIT_COUNT, Arc::clone(&env.clock), &spawn);
     let opened = opened.map_err(|error| refused(format!("{error}. Recover another node, or restore a backup")))?;
     let opened = opened.ok_or_else(|| refused(NO_DATA))?;
     let (log, tables) = (Arc::clone(&opened.log), Arc::clone(&opened.tables));
@@ -60,7 +61,7 @@ pub fn inspect(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Resul
         return Err(refused("this node is already the cluster's only member. Start it"));
     }
     let mut groups = Vec::new();
-    for group in (0..=identity.groups).map(GroupId) {
+    for group in std::iter::once(GroupId::CONTROL).chain(view.cluster.iter().flat_map(|cluster| cluster.all_groups())) {
         groups.push(incomplete::describe(node, group, &replicas.end(group).map_err(unreadable(group))?, &view));
     }
     let report = RecoveryReport {

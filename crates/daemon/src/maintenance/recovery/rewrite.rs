@@ -35,17 +35,22 @@ pub fn rewrite(
     let request_id = new_id(env)?;
     with_node(settings, (folder, identity), &root, async |node| {
         record(node, identity, report, request_id, true).await?;
-        take_over(settings, identity, node).await.map_err(|error| Error::Disk { why: error.to_string() })?;
+        take_over(settings, identity, report, node).await.map_err(|error| Error::Disk { why: error.to_string() })?;
         replace_peer_authority(settings, identity, env)?;
         peer_addresses::write(folder.path(), &PeerAddresses::new()).map_err(file("written", folder.path()))?;
         record(node, identity, report, request_id, false).await
     })
 }
 
-async fn take_over(settings: &Settings, identity: &NodeIdentity, node: &OfflineNode) -> io::Result<()> {
+async fn take_over(
+    settings: &Settings,
+    identity: &NodeIdentity,
+    report: &RecoveryReport,
+    node: &OfflineNode,
+) -> io::Result<()> {
     let databases = &node.databases;
     // The indexes after the end of each log are used again, for other entries.
-    databases.audit.continue_after(&*databases.log, identity.groups)?;
+    databases.audit.continue_after(&*databases.log)?;
     let address = settings.peers.address.clone().or(settings.listen.peer.map(|address| address.to_string()));
     let takeover = Takeover {
         node: identity.node,
@@ -65,7 +70,7 @@ async fn take_over(settings: &Settings, identity: &NodeIdentity, node: &OfflineN
     let mut skip_sequences = |rows: &mut Overlay<'_>, _: u64| -> io::Result<()> {
         shard::recovery::skip_lost_sequences(rows, incarnation).map_err(io::Error::other)
     };
-    for group in identity.shards() {
+    for group in report.groups.iter().map(|group| GroupId(group.id)).filter(|group| *group != GroupId::CONTROL) {
         takeover.group(group, &mut skip_sequences).await?;
     }
     Ok(())

@@ -254,7 +254,7 @@ impl World {
         let id = Bytes::copy_from_slice(&u128::from(self.next_random()).to_be_bytes());
         let targets = rules.iter().flat_map(|rule| self.rules.0[rule].clone()).collect();
         let order = self.key.map(|key| {
-            Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets, destinations: Vec::new() })
+            Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets, ..OrderStamp::default() })
         });
         let stamp = Stamp { control_index: 1, rules: rules.clone(), order, ..Stamp::default() };
         let event =

@@ -5,6 +5,7 @@
 //! Never: executing a plan, revealing a token twice, or deciding which node state changes are valid (the state machine
 //! does that).
 
+mod growth;
 mod nodes;
 mod rotation;
 mod settings;

@@ -33,7 +33,8 @@ pub(super) async fn run(context: Arc<DeliveryContext>, started: Arc<Resource>, t
         let failure = replay.failure(&view);
         let runs = failure.is_none() && replay.record.state().is_running();
         let before: Vec<_> = cluster.groups.iter().map(|group| known.entry(*group).or_default().clone()).collect();
-        let shares = status::shares(if runs { replay.record.rate_per_second } else { 0 }, &before);
+        let generations: Vec<_> = cluster.groups.iter().map(|group| cluster.key_generation(*group)).collect();
+        let shares = status::shares(if runs { replay.record.rate_per_second } else { 0 }, &before, &generations);
         let calls: Vec<_> = cluster
             .groups
             .iter()

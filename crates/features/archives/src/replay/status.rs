@@ -9,18 +9,25 @@ use bascule_statemachine::codec::shard::replay::{ReplayCounts, ReplayProgress, R
 const COUNTED_LIMIT_RULES: usize = 300;
 const ESTIMATE_SAMPLES: usize = 40;
 
+/// With this share, a group only counts its events.
+pub(super) const WAITING_SHARE: u64 = 1;
+
 /// Splits a rate by the events that each group has left, so that the groups finish together. The shares are in
 /// thousandths of an event per second, and zero only if the rate is.
-pub(super) fn shares(rate_per_second: u32, groups: &[ReplayProgress]) -> Vec<u64> {
+///
+/// A group waits for those of a lower generation, which have the older events of its ordering keys.
+pub(super) fn shares(rate_per_second: u32, groups: &[ReplayProgress], generations: &[usize]) -> Vec<u64> {
     let counted = groups.iter().all(|group| group.step > 0);
-    let weight = |group: &ReplayProgress| match group.is_done() {
+    let groups = || groups.iter().zip(generations);
+    let current = groups().filter(|(group, _)| !group.is_done()).map(|(_, generation)| generation).min();
+    let weight = |(group, generation): (&ReplayProgress, &usize)| match group.is_done() || Some(generation) != current {
         true => 0,
         false if counted => u128::from(group.counts.total.saturating_sub(group.counts.examined).max(1)),
         false => 1,
     };
-    let (sum, rate) = (groups.iter().map(weight).sum::<u128>().max(1), u128::from(rate_per_second) * 1_000);
-    let share = |group| (rate * weight(group) / sum).max(rate.min(1));
-    groups.iter().map(|group| u64::try_from(share(group)).unwrap_or(u64::MAX)).collect()
+    let (sum, rate) = (groups().map(weight).sum::<u128>().max(1), u128::from(rate_per_second) * 1_000);
+    let share = |group| (rate * weight(group) / sum).max(rate.min(WAITING_SHARE.into()));
+    groups().map(|group| u64::try_from(share(group)).unwrap_or(u64::MAX)).collect()
 }
 
 /// Adds to a rule's count. Only the first rules by name are kept, so their counts stay exact.
@@ -127,10 +134,16 @@ mod tests {
 
     #[test]
     fn the_rate_is_split_by_remaining_events() {
-        assert_eq!(shares(8, &[group(0, 30), group(10, 20), group(5, 5)]), [6_000, 2_000, 1]);
-        assert_eq!(shares(1, &[group(0, 30), ReplayProgress::default()]), [500, 500]);
-        assert_eq!(shares(1, &[group(0, u64::MAX), group(0, 1)]), [999, 1]);
-        assert_eq!(shares(0, &[group(0, 30), group(5, 5)]), [0, 0]);
+        assert_eq!(shares(8, &[group(0, 30), group(10, 20), group(5, 5)], &[0; 3]), [6_000, 2_000, 1]);
+        assert_eq!(shares(1, &[group(0, 30), ReplayProgress::default()], &[0; 2]), [500, 500]);
+        assert_eq!(shares(1, &[group(0, u64::MAX), group(0, 1)], &[0; 2]), [999, 1]);
+        assert_eq!(shares(0, &[group(0, 30), group(5, 5)], &[0; 2]), [0, 0]);
+    }
+
+    #[test]
+    fn a_group_waits_for_those_that_had_its_keys_before() {
+        assert_eq!(shares(8, &[group(0, 30), group(5, 5), group(0, 90)], &[0, 0, 1]), [8_000, 1, 1]);
+        assert_eq!(shares(8, &[group(5, 5), group(0, 90), group(0, 90)], &[0, 1, 2]), [1, 8_000, 1]);
     }
 
     #[test]

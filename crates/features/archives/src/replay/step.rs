@@ -41,6 +41,8 @@ pub(super) enum StepError {
     Encrypt(#[from] EntryError),
     #[error(transparent)]
     Write(#[from] ProposeError),
+    #[error("cannot store events in the group that has their ordering key now: {0}")]
+    Moved(EntryError),
     #[error("{0}")]
     Denied(String),
 }

@@ -19,6 +19,7 @@ use bascule_view::View;
 use bascule_view::replay::Replay;
 
 use crate::replay::source;
+use crate::replay::status::WAITING_SHARE;
 use crate::replay::step::{Step, StepBuilder, StepError};
 use crate::replay::throttle::Throttle;
 
@@ -109,6 +110,7 @@ impl Worker {
             Err(StepError::Denied(_)) => {
                 "permission: a policy denies events:PutEvents on the bus to the caller that started it"
             }
+            Err(StepError::Moved(_)) => "a shard group that is unavailable or overloaded",
             Err(StepError::Read(_)) => "stored events that cannot be read; see the nodes' logs",
             Ok(_) | Err(StepError::Write(_)) => return result,
         };
@@ -131,6 +133,9 @@ impl Worker {
             }
             self.commit(before, Step { events: Vec::new(), progress }).await?;
             return Ok(Duration::ZERO);
+        }
+        if share == WAITING_SHARE && !self.replay.record.dry_run {
+            return Ok(IDLE_PAUSE);
         }
         if let Some(what) = self.obstacle(&context.view_store.current())? {
             self.wait_for(before, &what).await?;
@@ -220,7 +225,8 @@ impl Worker {
 
     async fn commit(&mut self, before: &ReplayProgress, step: Step) -> Result<(), StepError> {
         let skipped = step.progress.counts.skipped - before.counts.skipped;
-        let (events, targets): (Vec<_>, Vec<_>) = step.events.into_iter().unzip();
+        let (mut events, targets): (Vec<_>, Vec<_>) = step.events.into_iter().unzip();
+        self.context.put.store_moved(self.group, &mut events).await.map_err(StepError::Moved)?;
         let progress = ReplayProgress { step: before.step + 1, ..step.progress };
         let kind = Kind::AdvanceReplay(AdvanceReplay { replay: self.replay.resource.uid.0, progress, events });
         let replies =

@@ -109,6 +109,7 @@ impl World {
             replaces: before,
             run_floor: None,
             share: None,
+            slot: None,
         };
         let append = shard::Kind::Append(shard::Append {
             events: vec![event],

@@ -1,6 +1,7 @@
 //! Turns queries into a question to all nodes, answers it from one node's frames, and merges the answers.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use prost::Message;
@@ -11,6 +12,7 @@ use bascule_ingress::ports::metrics::{
 use bascule_model::name::{AccountId, BusName};
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::control::topology::Cluster;
 use bascule_view::View;
 
 use super::limits::{RESOLUTIONS, series_limits};
@@ -117,7 +119,7 @@ struct Resolved {
 /// The queries of one read, each resolved or with the reason why it has no points.
 pub(super) struct Plan {
     queries: Vec<Result<Resolved, String>>,
-    groups: Vec<GroupId>,
+    cluster: Option<Arc<Cluster>>,
 }
 
 fn resolve(view: &View, query: &MetricQuery) -> Result<Resolved, String> {
@@ -157,8 +159,7 @@ impl Plan {
             true => resolve(view, query),
             false => Err(format!("at most {READ_LIMIT_QUERIES} metrics can be read at once")),
         };
-        let groups = view.cluster.as_ref().map(|cluster| cluster.groups.clone()).unwrap_or_default();
-        Self { queries: queries.iter().enumerate().map(within_limit).collect(), groups }
+        Self { queries: queries.iter().enumerate().map(within_limit).collect(), cluster: view.cluster.clone() }
     }
 
     pub(super) fn question(&self) -> Question {
@@ -177,7 +178,7 @@ impl Plan {
             Ok(query) => {
                 let found: Vec<_> =
                     answered.iter_mut().map(|(node, it)| (*node, it.next().unwrap_or_default())).collect();
-                query.merge(&found, silent.clone(), &self.groups)
+                query.merge(&found, silent.clone(), self.cluster.as_deref())
             }
             Err(note) => MetricData { notes: vec![note], ..MetricData::default() },
         };
@@ -186,7 +187,7 @@ impl Plan {
 }
 
 impl Resolved {
-    fn merge(&self, found: &[(NodeId, Found)], silent: Vec<(NodeId, String)>, groups: &[GroupId]) -> MetricData {
+    fn merge(&self, found: &[(NodeId, Found)], silent: Vec<(NodeId, String)>, cluster: Option<&Cluster>) -> MetricData {
         let kept_from_s = found.iter().map(|(_, found)| found.kept_from_s).max().unwrap_or(0);
         let mut periods = BTreeMap::<u64, Row>::new();
         for (_, Found { periods: rows, .. }) in found {
@@ -197,6 +198,7 @@ impl Resolved {
         let (mut data, mut is_incomplete) = (MetricData::default(), false);
         for (start_s, row) in &periods {
             is_incomplete |= row.has(Slot::INCOMPLETE);
+            let groups = cluster.map(|it| it.groups_at(Millis(start_s.saturating_mul(1_000)))).unwrap_or_default();
             // What was counted is still a lower bound, but zero would claim that nothing happened.
             let value = self.value(row, groups).filter(|value| *value > 0.0 || !row.has(Slot::INCOMPLETE));
             data.points.extend(value.map(|value| (Millis(start_s.saturating_mul(1_000)), value)));

@@ -107,6 +107,9 @@ pub struct MetaRow {
     /// Set only in a backup and in a cluster that was restored from one. Since feature level 3.
     #[prost(message, optional, tag = "32")]
     pub ordering_secret: Option<OrderingSecret>,
+    /// Which shard groups take which events. Since feature level 4.
+    #[prost(message, optional, boxed, tag = "33")]
+    pub layout: Option<Box<super::layout::GroupLayout>>,
 }
 
 /// The secret behind the stored MACs of ordering keys and tokens.

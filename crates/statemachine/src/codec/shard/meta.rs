@@ -44,4 +44,10 @@ pub struct MetaRow {
     /// No attempt is closed from this time on, so that puts need not look. Since feature level 3.
     #[prost(uint64, tag = "36")]
     pub closed_until_ms: u64,
+    /// The number of rows in `LeavingSlots`, so that appends can skip the table when it is empty. Since feature level 4.
+    #[prost(uint32, tag = "37")]
+    pub leaving_slots: u32,
+    /// No token of an event with a slot expires later. Since feature level 4.
+    #[prost(uint64, tag = "38")]
+    pub slot_tokens_until_ms: u64,
 }

@@ -19,6 +19,9 @@ pub struct OrderStamp {
     /// For each of them, a number that names its destination and is no uid. Empty below feature level 4.
     #[prost(uint64, repeated, tag = "3")]
     pub destinations: Vec<u64>,
+    /// The key's slot. Since feature level 4.
+    #[prost(uint32, optional, tag = "4")]
+    pub slot: Option<u32>,
 }
 
 impl OrderStamp {
@@ -115,12 +118,14 @@ pub struct FifoReceive {
     pub attempt: Option<Token>,
 }
 
+/// The bits of a sequence number that count events.
+pub const SEQUENCE_COUNTER: u64 = (1 << 48) - 1;
+
 /// Returns the sequence number that users see, or zero for zero. A restored cluster uses a group's numbers again, so
 /// the high bits are the cluster's incarnation, as in a control index. After a recovery, `sequence` can have a later one.
 #[must_use]
 pub fn public_sequence(control_index: u64, sequence: u64) -> u64 {
-    const COUNTER: u64 = (1 << 48) - 1;
-    if sequence == 0 { 0 } else { (control_index.max(sequence) & !COUNTER) | (sequence & COUNTER) }
+    if sequence == 0 { 0 } else { (control_index.max(sequence) & !SEQUENCE_COUNTER) | (sequence & SEQUENCE_COUNTER) }
 }
 
 /// An event on a bus, in the form of its index by id.

@@ -18,7 +18,7 @@ pub struct Replies {
 #[derive(Clone, PartialEq, Message)]
 pub struct Reply {
     /// The reply. Missing if a newer build sent an unknown kind, which is an error.
-    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50, 51, 52")]
+    #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 20, 30, 50, 51, 52, 53")]
     pub kind: Option<Kind>,
 }
 
@@ -85,6 +85,9 @@ pub enum Kind {
     /// The result of each event or message. Since feature level 3.
     #[prost(message, tag = "52")]
     Results(super::StoreResults),
+    /// The append belongs to the destination of its slot. Since feature level 4.
+    #[prost(message, tag = "53")]
+    Moved(Blank),
 }
 
 /// Why a command is invalid.
@@ -236,6 +239,8 @@ pub enum TransferResultCode {
     TokenReused = 5,
     /// There is no room for its client token.
     TokensFull = 6,
+    /// It belongs to the destination of its slot.
+    Moved = 7,
 }
 
 /// The result of a tombstone command.

@@ -33,6 +33,9 @@ pub struct Token {
     /// Whom it counts for. Since feature level 3.
     #[prost(message, optional, tag = "8")]
     pub share: Option<TokenShare>,
+    /// Its slot, if it selects the group of an event without an ordering key. Since feature level 4.
+    #[prost(uint32, optional, tag = "9")]
+    pub slot: Option<u32>,
 }
 
 /// The account that a token counts for, and what decides how many it may have.
@@ -95,6 +98,9 @@ pub struct EventGuard {
     /// Its token, if it has one.
     #[prost(message, optional, boxed, tag = "2")]
     pub token: Option<Box<Token>>,
+    /// The targets of its rules that a replay or a redrive leaves out, ascending. Since feature level 4.
+    #[prost(uint64, repeated, tag = "3")]
+    pub skip: Vec<u64>,
 }
 
 /// What became of events or messages, and a row of `PutAttempts`. Since feature level 3.
@@ -142,4 +148,6 @@ pub enum StoreCode {
     PredecessorFailed = 6,
     /// Its sender has been told that this attempt stored nothing here.
     AttemptClosed = 7,
+    /// It is new, and belongs to the destination of its slot.
+    Moved = 8,
 }

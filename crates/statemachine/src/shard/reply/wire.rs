@@ -27,6 +27,7 @@ impl Reply {
             Self::Repeated(id) => Kind::Repeated(Bytes::copy_from_slice(id)),
             Self::TokenReused => Kind::TokenReused(Blank {}),
             Self::TokensFull => Kind::TokensFull(Blank {}),
+            Self::Moved => Kind::Moved(Blank {}),
             Self::Checkpointed { watermark, ended } => {
                 Kind::Checkpointed(message::Checkpointed { watermark: watermark.0, ended: *ended })
             }
@@ -75,6 +76,7 @@ impl Reply {
             Kind::Repeated(id) => Self::Repeated(validate::bytes16("the id of the repeated event", &id)?),
             Kind::TokenReused(Blank {}) => Self::TokenReused,
             Kind::TokensFull(Blank {}) => Self::TokensFull,
+            Kind::Moved(Blank {}) => Self::Moved,
             Kind::Checkpointed(message::Checkpointed { watermark, ended }) => {
                 Self::Checkpointed { watermark: Sequence(watermark), ended }
             }
@@ -200,6 +202,7 @@ const fn transferred_to_wire(result: TransferResult) -> message::TransferResultC
         TransferResult::BelowFloor => message::TransferResultCode::BelowFloor,
         TransferResult::NoRoom => message::TransferResultCode::NoRoom,
         TransferResult::TokenReused => message::TransferResultCode::TokenReused,
+        TransferResult::Moved => message::TransferResultCode::Moved,
         TransferResult::TokensFull => message::TransferResultCode::TokensFull,
     }
 }
@@ -211,6 +214,7 @@ fn transferred_from_wire(number: i32) -> Result<TransferResult, InvalidMessage> 
         Ok(message::TransferResultCode::BelowFloor) => Ok(TransferResult::BelowFloor),
         Ok(message::TransferResultCode::NoRoom) => Ok(TransferResult::NoRoom),
         Ok(message::TransferResultCode::TokenReused) => Ok(TransferResult::TokenReused),
+        Ok(message::TransferResultCode::Moved) => Ok(TransferResult::Moved),
         Ok(message::TransferResultCode::TokensFull) => Ok(TransferResult::TokensFull),
         Ok(message::TransferResultCode::Unspecified) | Err(_) => {
             Err(InvalidMessage::Unknown { what: "the result of a transferred event", number: i64::from(number) })
@@ -271,6 +275,7 @@ pub(crate) mod tests {
             Reply::Repeated([0xff; 16]),
             Reply::TokenReused,
             Reply::TokensFull,
+            Reply::Moved,
             Reply::Checkpointed { watermark: Sequence(0), ended: 0 },
             Reply::Checkpointed { watermark: most, ended: u32::MAX },
             detached(0, Sequence(0), false),

@@ -24,7 +24,10 @@ fn put(number: u64) -> Kind {
         share,
         ..Token::default()
     };
-    let guards = Some(Guards { events: vec![EventGuard { position: 0, token: Some(token.into()) }], attempt: name });
+    let guards = Some(Guards {
+        events: vec![EventGuard { position: 0, token: Some(token.into()), skip: Vec::new() }],
+        attempt: name,
+    });
     Kind::Append(Append {
         events: vec![event(1, 1, &[10], &[])],
         token: None,

@@ -151,6 +151,10 @@ answers! { Cluster:
         "early" => Err(Refusal::new(Reason::InvalidState, "cannot finish the upgrade: these nodes run an older build, upgrade them first: 3.").to_status()),
         _ => Ok(FinishUpgradeResponse { level: 1, control_index: 7 }),
     };
+    grow_cluster(GrowClusterRequest) -> GrowClusterResponse = |it| match it.group_count {
+        257.. => Err(Refusal::new(Reason::ValidationFailed, "GroupCount is invalid: it must be 1 to 256.").to_status()),
+        _ => Ok(GrowClusterResponse { growth: None, control_index: 7 }),
+    };
     list_upgrade_changes(ListUpgradeChangesRequest) -> ListUpgradeChangesResponse = |_| Ok(ListUpgradeChangesResponse::default());
     hold_upgrade(HoldUpgradeRequest) -> HoldUpgradeResponse = |_| Ok(HoldUpgradeResponse { upgrade: Some(Upgrade { held: true, ..upgrade() }) });
     resume_upgrade(ResumeUpgradeRequest) -> ResumeUpgradeResponse = |_| Ok(ResumeUpgradeResponse { upgrade: Some(upgrade()) });

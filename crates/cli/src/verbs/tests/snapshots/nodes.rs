@@ -11,6 +11,7 @@ pub const LINES: &[(&str, &str)] = &[
     ("cluster drain 2", "cluster drain 1"),
     ("cluster resume 2", "cluster resume"),
     ("cluster restart", "cluster restart --nodes 9"),
+    ("cluster grow --groups 1", "cluster grow --groups 300"),
     ("cluster upgrade status", "cluster upgrade"),
     ("cluster upgrade finish", "cluster upgrade finish --request-id early"),
     ("cluster upgrade check", "cluster upgrade check 1"),

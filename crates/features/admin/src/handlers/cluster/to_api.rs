@@ -2,7 +2,7 @@
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, GroupReplica,
-    Node, NodeDisk, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep, Upgrade,
+    NearLimit, Node, NodeDisk, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep, Upgrade,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -78,6 +78,16 @@ pub(super) fn cluster(
         backups: None,
         down_links: Vec::new(),
         time_ahead_seconds: 0,
+        growth: super::growth::describe(view),
+        near_limits: status.nodes.iter().flat_map(|(id, seen)| near_limits(*id, seen)).collect(),
+    })
+}
+
+fn near_limits(node: NodeId, seen: &NodeStatus) -> impl Iterator<Item = NearLimit> {
+    seen.readiness.iter().flat_map(|it| &it.near_limits).map(move |it| NearLimit {
+        node_id: node.0,
+        stage: it.stage.clone(),
+        group: it.group.map(|group| group.to_string()).unwrap_or_default(),
     })
 }
 

@@ -190,6 +190,7 @@ mod tests {
             id: ClusterId([7; 16]),
             scope: Scope::new("aws", "us-east-1", AccountId::default()).unwrap(),
             groups: Vec::new(),
+            layout: Default::default(),
             quotas: Quotas::default(),
             time_ms: 0,
             placement: ControlIndex(0),

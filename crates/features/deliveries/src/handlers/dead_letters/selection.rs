@@ -7,7 +7,9 @@ use bascule_ingress::errors;
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::Authorized;
 use bascule_model::id::EventId;
+use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_routing::put::SEQUENCE_ELSEWHERE;
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::stored::StoredMessage;
 
@@ -56,25 +58,40 @@ pub(super) struct Cursor {
     group: GroupId,
     after: (Sequence, Uid),
     end: Sequence,
+    /// When this call began.
+    began: Millis,
+    /// Letters from this time on are left out, in all groups.
+    until: Millis,
     is_finished: bool,
 }
 
 impl Cursor {
     const fn start(group: GroupId) -> Self {
-        Self { group, after: (Sequence(0), Uid(0)), end: Sequence(u64::MAX), is_finished: false }
+        Self {
+            group,
+            after: (Sequence(0), Uid(0)),
+            end: Sequence(u64::MAX),
+            began: Millis(0),
+            until: Millis(u64::MAX),
+            is_finished: false,
+        }
     }
 
     fn read(text: &str) -> Option<Self> {
         let mut parts = text.split('.');
         let mut next = || parts.next()?.parse::<u64>().ok();
         let group = GroupId(next()?.try_into().ok()?);
-        Some(Self { group, after: (Sequence(next()?), Uid(next()?)), end: Sequence(next()?), is_finished: false })
+        let (after, end) = ((Sequence(next()?), Uid(next()?)), Sequence(next()?));
+        Some(Self { after, end, until: Millis(next().unwrap_or(u64::MAX)), ..Self::start(group) })
     }
 
     /// Notes a sequence number that a redrive has used in the group. It stops at the first, or it would never finish with
-    /// a target that fails again at once.
+    /// a target that fails again at once. An event whose key has moved fails in another group, so only its time tells.
     pub(super) fn end_before(&mut self, sequence: Sequence) {
         self.end = self.end.min(sequence);
+        if sequence == SEQUENCE_ELSEWHERE {
+            self.until = self.until.min(self.began);
+        }
     }
 }
 
@@ -112,12 +129,13 @@ impl Selection {
         let mut cursor = Cursor::read(&self.page.after(&services.handles)?).unwrap_or(Cursor::start(GroupId(0)));
         let (mut selected, mut bytes, mut examined) = (Vec::new(), 0, Examined::default());
         let first = cursor.group;
+        cursor.began = services.clock.wall();
         for group in services.leaders.groups().into_iter().filter(|group| *group >= first) {
             if !selected.is_empty() {
                 return Ok((selected, cursor));
             }
             if group > first {
-                cursor = Cursor::start(group);
+                cursor = Cursor { began: cursor.began, until: cursor.until, ..Cursor::start(group) };
             }
             let mut has_more = true;
             while has_more {
@@ -131,7 +149,7 @@ impl Selection {
                     }
                     examined.add(&letter);
                     cursor.after = (letter.sequence, letter.target);
-                    if self.selects(&letter.message) {
+                    if letter.message.enqueued() < cursor.until && self.selects(&letter.message) {
                         bytes += letter.message.counted_bytes();
                         selected.push(letter);
                     }
@@ -145,7 +163,9 @@ impl Selection {
 
     /// Returns the token for the next call, which is empty at the end.
     pub(super) fn token(&self, services: &Services, cursor: &Cursor) -> String {
-        let Cursor { group, after: (sequence, target), end, is_finished: false } = cursor else { return String::new() };
-        self.page.token(&services.handles, &format!("{}.{}.{}.{}", group.0, sequence.0, target.0, end.0))
+        let Cursor { group, after: (sequence, target), end, until, is_finished: false, .. } = cursor else {
+            return String::new();
+        };
+        self.page.token(&services.handles, &format!("{}.{}.{}.{}.{}", group.0, sequence.0, target.0, end.0, until.0))
     }
 }
