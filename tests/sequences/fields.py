@@ -163,7 +163,8 @@ ALWAYS: dict[str, Values] = {
     "entries targets target destination events authorization put start filter type http_method place status": BY_TYPE,
     "secret secrets token password api_key_value client_secret secret_access_key finding_type level": BY_TYPE,
     # These would stop the only node, or end the certificates of the test.
-    "DrainNode.validate_only RemoveNode.validate_only RetireOldKeys.validate_only": [True],
+    "DrainNode.validate_only RemoveNode.validate_only RetireOldKeys.validate_only GrowCluster.validate_only": [True],
+    "GrowCluster.group_count": [2],
     # The name of a destroyed key cannot be used again.
     "DestroyEncryptionKey.validate_only": lambda d: d.subject != VAULT,
 }
