@@ -14,8 +14,8 @@ use super::report::{DetectionStats, Sums, commit};
 use super::run::{Report, simulate};
 use super::seeds::describe;
 
-/// Seeds per injected fault in a campaign.
-const PLANT_SEEDS: u64 = 25;
+/// Seeds per injected fault in a campaign. A delivery during an old lease shows in only a few of them.
+const PLANT_SEEDS: u64 = 40;
 /// Every nth seed is run twice to check determinism.
 const TWICE_EVERY: u64 = 50;
 /// Interval between progress reports.

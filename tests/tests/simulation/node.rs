@@ -88,6 +88,7 @@ pub(crate) struct RunningSimNode {
     pub(crate) gone: Arc<Notify>,
     disk: NodeDisk,
     tasks: Arc<Tasks>,
+    starter: Arc<WorkerStarter>,
 }
 
 /// A node's tasks, which a crash ends.
@@ -243,7 +244,8 @@ impl Node {
         }
         self.env.network.plug_in(self.id, Arc::clone(&groups));
         let gone = Arc::new(Notify::new());
-        self.running = Some(RunningSimNode { groups, rows, views, up, gone, disk: self.disk.clone(), tasks });
+        self.running =
+            Some(RunningSimNode { groups, rows, views, up, gone, disk: self.disk.clone(), tasks, starter: follow });
         Ok(())
     }
 
@@ -278,6 +280,8 @@ impl Node {
         for task in running.tasks.0.lock().drain(..) {
             task.abort();
         }
+        // It refers to the groups, which refer to it.
+        running.starter.begin.lock().take();
         running.gone.notify_waiters();
         let groups = running.groups;
         // The leftover groups have no disk or network. Stop them in the background.

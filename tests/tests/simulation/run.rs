@@ -268,6 +268,8 @@ async fn play(shape: SimParameters) -> Report {
     in_order.retain(|it| ORDERED_TARGETS.contains(&it.target) && ordered.iter().any(|put| put.ids.contains(&it.event)));
     let fifo_messages = sim.observed.lock().steps.iter().filter(|(_, _, step)| *step == FifoStep::Deleted).count();
     let had_unreachable_group = !sim.env.reach.unreachable.lock().is_empty();
+    // A running node and the network refer to each other, so a long campaign would run out of memory.
+    sim.client.nodes.lock().iter_mut().for_each(Node::crash);
     Report {
         faults,
         fifo_messages,
