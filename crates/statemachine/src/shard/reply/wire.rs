@@ -330,7 +330,7 @@ pub(crate) mod tests {
             every().iter().map(|reply| number(&codec::encode(&reply.to_wire()))).collect();
         assert_eq!(
             numbers,
-            (1..=15).chain([20, 30, 50, 51, 52]).collect(),
+            (1..=15).chain([20, 30, 50, 51, 52, 53]).collect(),
             "each variant has a row and a number of its own"
         );
     }
