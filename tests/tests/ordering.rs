@@ -7,6 +7,7 @@
 mod delivery;
 mod destinations;
 mod fifo;
+mod fifo_groups;
 mod growth;
 mod operations;
 mod puts;

@@ -173,7 +173,7 @@ async fn start(disks: &Disks) -> Group {
     let timing = Timing { heartbeat_ms: 20, election_min_ms: 60, election_max_ms: 120 };
     let log = LogStore::new(Arc::clone(&disks.log) as Arc<dyn Log>, GROUP);
     let group = Group::start(GROUP, NODE, timing, log, machine(disks), Arc::new(NoPeers)).await.unwrap();
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     group.wait_for_leadership(NODE, Duration::from_secs(20)).await.unwrap();
     group
 }

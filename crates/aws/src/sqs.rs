@@ -3,7 +3,7 @@
 //! Differences from SQS, with their reasons:
 //!
 //! - `KmsDataKeyReusePeriodSeconds` has no effect, because the cache time belongs to the key.
-//! - `FifoThroughputLimit` has no effect, because an account's FIFO queues share one shard group.
+//! - `FifoThroughputLimit` has no effect. The `DeduplicationScope` of a new FIFO queue decides how many shard groups it gets.
 //! - The `SenderId` of an event is `events.amazonaws.com`, because the service has no user id.
 //! - `ChangeMessageVisibility` with the handle of an earlier receive gives `MessageNotInflight`, because another
 //!   consumer now holds the message.

@@ -19,8 +19,6 @@ pub const CONNECTION_AGE_LIMIT_MS: u64 = 3_600_000;
 pub const CALLS_DEFAULT_COUNT: &str = "4096";
 /// Default of `limits.stop_ms`.
 pub const STOP_DEFAULT_MS: &str = "40000";
-/// Maximum number of shard groups.
-pub const GROUPS_LIMIT_COUNT: u64 = 256;
 /// Maximum of `delivery.max_unconfirmed_deliveries`: the capacity of one checkpoint.
 pub const UNCONFIRMED_LIMIT_DELIVERIES: u64 = 4_096;
 /// Maximum size of a configuration file.

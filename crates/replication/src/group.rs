@@ -184,16 +184,11 @@ impl Group {
         found
     }
 
-    /// Initializes the group with `node` as its only voter. Does nothing if it is already initialized.
+    /// Initializes the group with its first voters, unless it is initialized. All that call this must name the same.
     ///
     /// # Errors
     /// Fails if the group has stopped.
-    pub async fn initialize(&self, node: NodeId, peer: Peer) -> Result<(), StartError> {
-        self.initialize_with(BTreeMap::from([(node, peer)])).await
-    }
-
-    /// Like [`Group::initialize`], with several voters. All that call this must name the same.
-    pub(crate) async fn initialize_with(&self, voters: BTreeMap<NodeId, Peer>) -> Result<(), StartError> {
+    pub async fn initialize(&self, voters: BTreeMap<NodeId, Peer>) -> Result<(), StartError> {
         let voters: BTreeMap<u64, Peer> = voters.into_iter().map(|(node, peer)| (node.0, peer)).collect();
         let ids: Vec<u64> = voters.keys().copied().collect();
         match self.raft.initialize(voters).await {

@@ -516,7 +516,7 @@ async fn start(
         ports.spawn.spawn(TaskKind::Maintenance, Box::pin(repair::allow_elections_at_floor(group.clone(), log)));
     }
     if !first_voters.is_empty() {
-        group.initialize_with(first_voters).await?;
+        group.initialize(first_voters).await?;
     }
     Ok(group)
 }

@@ -333,7 +333,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
             if input.size_hint() == (1, Some(1))
                 && let Some(request) = input.next().await
             {
-                let open = |requests| self.network.peers.append(self.target, requests);
+                let open = |requests| self.network.peers.append_for_group(self.target, group, requests);
                 let call = self.heartbeats.send(self.target, wire::append(group, request), open);
                 // openraft never cancels a heartbeat, and sends the next only after this one has ended.
                 let call = self.network.stop_gate.call(self.target, call);
@@ -348,7 +348,7 @@ impl RaftNetworkV2<Types> for RaftConnection {
                 if group == GroupId::CONTROL { requests.boxed() } else { commit_delay::merged(requests).boxed() };
             let (requests, activity) = RequestActivity::observe(requests);
             self.network.transfers.opened(self.target, &activity);
-            let call = self.network.peers.append(self.target, requests);
+            let call = self.network.peers.append_for_group(self.target, group, requests);
             let answers = self.wait_until_open(call, &activity).await?;
             let answers: BoxStream<'s, _> = Box::pin(with_response_timeout(
                 answers,

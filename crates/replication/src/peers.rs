@@ -115,6 +115,16 @@ pub trait Peers: Send + Sync + 'static {
         requests: PeerStream<AppendRequest>,
     ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>>;
 
+    /// Like `append`. The sender names the group, so that a transport can choose a connection before the first request.
+    fn append_for_group(
+        &self,
+        peer: NodeId,
+        _: GroupId,
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
+        self.append(peer, requests)
+    }
+
     /// Requests a vote or a pre-vote.
     fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>>;
 

@@ -348,7 +348,7 @@ fn proposal(number: u64) -> Proposal {
 async fn single_node_group_replies_and_recovers_its_rows() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let answers = futures_util::future::join_all((0..200).map(|number| group.propose(proposal(number), None))).await;
     let mut places = BTreeMap::new();
@@ -364,7 +364,7 @@ async fn single_node_group_replies_and_recovers_its_rows() {
     // Simulate a crash that lost all rows. The log must restore them.
     let tables = MemoryTables::default();
     let group = group_over(&log, &tables).await;
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     let later = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     assert!(later > term, "{later} after {term}");
     let rows = tables.view(GROUP).unwrap();
@@ -378,7 +378,7 @@ async fn single_node_group_replies_and_recovers_its_rows() {
 async fn only_voter_does_not_elect_itself_below_its_term_floor() {
     let log = Arc::new(MemoryLog::default());
     let group = group_over(&log, &MemoryTables::default()).await;
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     group.stop().await;
     for (floor, leads) in [(term + 1, false), (term, true)] {
@@ -396,7 +396,7 @@ async fn only_voter_does_not_elect_itself_below_its_term_floor() {
 async fn entries_applied_before_startup_do_not_count_as_flushed() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let (place, _) = group.propose(proposal(1), None).await.unwrap();
     group.stop().await;
@@ -420,7 +420,7 @@ async fn entries_applied_before_startup_do_not_count_as_flushed() {
 async fn proposal_for_a_past_term_is_not_written() {
     let (log, tables) = (Arc::new(MemoryLog::default()), MemoryTables::default());
     let group = group_over(&log, &tables).await;
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     let term = group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     assert!(group.propose(proposal(1), Some(term)).await.is_ok());
     let last = log.state(GROUP).unwrap().last;

@@ -106,6 +106,8 @@ pub enum Feature {
     EventValidation,
     /// Wrapping ranges and `L-n` in cron expressions.
     ExtendedCron,
+    /// A new FIFO queue has shard groups of its own.
+    FifoGroups,
     /// Security findings, and the targets that respond to them.
     Findings,
     /// A bus takes client tokens also from the events that come from other buses, regions and schedules.
@@ -306,7 +308,7 @@ impl Feature {
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
-            Self::Growth | Self::WaitingReceives => 4,
+            Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

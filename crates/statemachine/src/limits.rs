@@ -142,8 +142,14 @@ pub const SLOTS_COUNT: u32 = 1_024;
 pub const ANNOUNCE_GROWTH_MS: u64 = 15_000;
 /// Maximum keys that one step of a move of slots pins or unpins.
 pub const MOVE_PINS_LIMIT_ROWS: usize = 256;
-/// How long the group that a slot leaves still recognizes the repeat of a transfer from another region.
+/// How long a moving slot waits for late copies of an event that another region has reported as finished.
 pub const TRANSFER_REPEAT_MS: u64 = 15 * 60 * 1_000;
+/// How long an event holds its slot if its sender reports floors only with events, as release 0.4.0 does.
+pub const TRANSFER_UNREPORTED_HOLD_MS: u64 = 24 * 60 * 60 * 1_000;
+/// Maximum lanes of other regions that one step of a move of slots reads.
+pub const MOVE_LANES_LIMIT_ROWS: usize = 256;
+/// How long a move waits before it reads the lanes of other regions again, after one of them held a slot.
+pub const MOVE_LANES_PAUSE_MS: u64 = 30_000;
 /// Maximum groups per response.
 pub const GROUPS_LIMIT_COUNT: usize = 4_096;
 /// Maximum time that a query waits for a visible message.

@@ -54,6 +54,8 @@ pub struct Queue {
     pub deduplicates_per_group: bool,
     /// Whether `FifoThroughputLimit` is `perMessageGroupId`. It is only reported.
     pub has_limit_per_group: bool,
+    /// What its row says of its shard groups. `group_selector::fifo_groups` knows the default.
+    pub(crate) fifo_groups: Vec<GroupId>,
 }
 
 impl Queue {
@@ -91,6 +93,7 @@ impl Queue {
             deduplicates_content: stored.deduplicates_content,
             deduplicates_per_group: stored.deduplicates_per_group,
             has_limit_per_group: stored.has_limit_per_group,
+            fifo_groups: row.fifo_groups.into_iter().map(GroupId).collect(),
             hides_managed_sse: stored.hides_managed_sse,
             changed: (row.changed_ms != 0).then_some(Millis(row.changed_ms)),
             changed_at: ControlIndex(row.changed_at),

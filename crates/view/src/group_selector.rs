@@ -9,6 +9,8 @@ use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::limits::SLOTS_COUNT;
 use bascule_statemachine::ports::propose::LedGroup;
 
+use crate::{Queue, View};
+
 /// Pending bytes in a group before the next group is used, equal to one full log entry.
 const FILLED_BYTES: usize = 1_048_576;
 
@@ -34,9 +36,18 @@ fn among(groups: &[GroupId], slot: u32) -> Option<GroupId> {
     groups.get((slot as usize).checked_rem(groups.len())?).copied()
 }
 
-/// Returns the group of all FIFO queues of an account. In one group, a message moves between them in one step.
-pub fn fifo_group(cluster: &Cluster, account: AccountId) -> Option<GroupId> {
-    fixed_group(cluster, account, Uid(0), b"fifo")
+/// Returns the groups to which a FIFO queue's messages are sent, and none for another queue. The queues from before
+/// feature level 4 share one group in each account. Dead letters are in the groups of their source queues.
+pub fn fifo_groups(view: &View, queue: &Queue) -> Vec<GroupId> {
+    if !queue.fifo_groups.is_empty() || !queue.is_fifo() {
+        return queue.fifo_groups.clone();
+    }
+    Vec::from_iter(view.cluster.as_ref().and_then(|cluster| fixed_group(cluster, queue.account, Uid(0), b"fifo")))
+}
+
+/// Returns the one of a FIFO queue's groups that gets the message group with this MAC.
+pub fn of_message_group(groups: &[GroupId], mac: &[u8]) -> Option<GroupId> {
+    among(groups, u32::from_be_bytes(*mac.first_chunk()?))
 }
 
 #[cfg(test)]

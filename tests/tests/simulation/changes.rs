@@ -16,7 +16,6 @@ use parking_lot::Mutex;
 
 use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, Uid};
-use bascule_routing::put::home_group;
 use bascule_view::View;
 
 pub(crate) use traffic::send;
@@ -46,5 +45,5 @@ pub(crate) type Observations = Arc<Mutex<Observed>>;
 /// Returns the uid and the shard group of a FIFO queue.
 pub(crate) fn fifo_queue(view: &View, name: &str) -> Option<(Uid, GroupId)> {
     let queue = view.queue(AccountId::default(), name)?;
-    Some((queue.uid, home_group(view, queue)?))
+    Some((queue.uid, *bascule_view::group_selector::fifo_groups(view, queue).first()?))
 }

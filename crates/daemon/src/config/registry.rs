@@ -1,6 +1,7 @@
 //! Defines every configuration key. The parser, the JSON Schema and the reference page all use this table.
 
 use bascule_replication::limits::LEASE_LIMIT_MS;
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 
 use crate::config::keys::ConfigKey;
 use crate::config::keys::KeyDefault::{Required, Unset, Value};
@@ -9,7 +10,7 @@ use crate::config::keys::ValueType::{Address, Count, Flag, OneOf, Path, Paths, T
 use crate::config::otel_variables::LONGEST_TIMEOUT_MS;
 use crate::limits::{
     ADDRESS_CONNECTIONS_DEFAULT_COUNT, BUS_EVENTS_DEFAULT_PER_SECOND, CALLS_DEFAULT_COUNT, CONNECTION_AGE_DEFAULT_MS,
-    CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, DEDUPLICATION_IDS_DEFAULT_COUNT, GROUPS_LIMIT_COUNT,
+    CONNECTION_AGE_LIMIT_MS, CONNECTIONS_DEFAULT_COUNT, DEDUPLICATION_IDS_DEFAULT_COUNT,
     PRINCIPAL_CALLS_DEFAULT_PER_SECOND, STOP_DEFAULT_MS, UNCONFIRMED_LIMIT_DELIVERIES,
 };
 
@@ -65,7 +66,7 @@ pub const KEYS: &[ConfigKey] = &[
     ConfigKey::new("node.partition", Text, Value("aws"))
         .applies(Never)
         .about("The partition in all ARNs: `aws`, or a name that starts with `aws`. Cannot be changed after `init`."),
-    ConfigKey::new("node.groups", Count(1, GROUPS_LIMIT_COUNT), Value("12"))
+    ConfigKey::new("node.groups", Count(1, SHARD_GROUPS_LIMIT_COUNT as u64), Value("12"))
         .unit("groups")
         .applies(Never)
         .about("The number of shard groups that `init` creates. `bascule cluster grow` adds more; this setting then stays as it is."),

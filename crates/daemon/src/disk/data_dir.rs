@@ -12,9 +12,10 @@ use bascule_model::arn::Scope;
 use bascule_model::id::ClusterId;
 use bascule_model::name::AccountId;
 use bascule_model::uid::{GroupId, NodeId};
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 
 use crate::disk::file_copies;
-use crate::limits::{GROUPS_LIMIT_COUNT, IDENTITY_LIMIT_BYTES};
+use crate::limits::IDENTITY_LIMIT_BYTES;
 use crate::process::error::{Error, file};
 
 const LOCK: &str = "lock";
@@ -122,7 +123,7 @@ impl NodeIdentity {
         }
         let written: IdentityFile = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         let cluster = ClusterId::parse(&written.cluster).ok_or("the cluster id is invalid")?;
-        if written.node == 0 || written.groups == 0 || u64::from(written.groups) > GROUPS_LIMIT_COUNT {
+        if written.node == 0 || written.groups == 0 || written.groups > SHARD_GROUPS_LIMIT_COUNT {
             return Err("the node id or group count is out of bounds".to_owned());
         }
         let account = AccountId::parse(&written.account).map_err(|fault| fault.to_string())?;

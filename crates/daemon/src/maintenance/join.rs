@@ -27,12 +27,13 @@ use bascule_pki::{TlsSource, inventory, node, pem};
 use bascule_replication::limits::FORMAT;
 use bascule_replication::transport::joining::{self, Error as Refusal};
 use bascule_statemachine::level;
+use bascule_statemachine::limits::SHARD_GROUPS_LIMIT_COUNT;
 
 use crate::config::Settings;
 use crate::disk::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::disk::log_format;
 use crate::disk::peer_addresses::{self, PeerAddresses};
-use crate::limits::{GROUPS_LIMIT_COUNT, TOKEN_LIMIT_BYTES};
+use crate::limits::TOKEN_LIMIT_BYTES;
 use crate::maintenance::init;
 use crate::process::error::{Error, file};
 use crate::process::system::{self, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
@@ -254,7 +255,7 @@ fn identity(
 ) -> Result<NodeIdentity, Error> {
     let refused = |why: String| Error::NotAdmitted { why: format!("invalid join response: {why}") };
     let JoinAnswer { node, groups, partition, region, account, .. } = answer;
-    if *node == 0 || *groups == 0 || u64::from(*groups) > GROUPS_LIMIT_COUNT {
+    if *node == 0 || *groups == 0 || *groups > SHARD_GROUPS_LIMIT_COUNT {
         return Err(refused("the node id or group count is out of bounds".to_owned()));
     }
     let account = AccountId::parse(account).map_err(|fault| refused(fault.to_string()))?;

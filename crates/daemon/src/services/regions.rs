@@ -78,10 +78,11 @@ impl Regions {
     }
 }
 
-/// Starts watching the links, and serving linked regions if there is a socket for them.
+/// Starts watching the links, reporting floors, and serving linked regions if there is a socket for them.
 pub fn start(
     settings: &Settings,
     services: &BaseServices,
+    forwarder: Arc<Forwarder>,
     socket: Option<TcpListener>,
     env: &Env,
     meter: &Meter,
@@ -121,9 +122,10 @@ pub fn start(
     let meter = meter.clone();
     ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, |stop| async move {
         let monitor = Box::pin(monitor.run(meter, stop.clone()));
+        let floors = forwarder.report_floors(stop.clone());
         match options {
-            Some(options) => tokio::join!(monitor, Box::pin(server.serve(options, stop))).0,
-            None => monitor.await,
+            Some(options) => tokio::join!(monitor, floors, Box::pin(server.serve(options, stop))).0,
+            None => tokio::join!(monitor, floors).0,
         }
     })
 }

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use bascule_delivery::service::{self, Service};
 use bascule_model::ambient::TaskKind;
 use bascule_ports::cluster::NodeReadiness;
+use bascule_regions::forwarder::Forwarder;
 use bascule_replication::groups::Groups;
 use bascule_routing::keys::maintenance::KeyMaintenance;
 use bascule_routing::view_watch;
@@ -88,7 +89,8 @@ impl RunningNode {
         watch_disk_space(settings, databases, &services, env, meter, runtimes);
         archive_check::start(&databases.tables, &services.groups, Arc::clone(&env.clock), meter, runtimes.tasks())
             .await;
-        let delivery = delivery_service(settings, bootstrap, databases, &services, env, meter, runtimes);
+        let forwarder = regions::forwarder(&services, Arc::clone(&databases.rows) as _, env);
+        let delivery = delivery_service(settings, bootstrap, databases, (&services, &forwarder), env, meter, runtimes);
         let behind = (&services, &delivery, &observers);
         let open_api = || Box::pin(api_listeners::open(settings, bootstrap, behind, env, meter, runtimes));
         let mut early_api = None;
@@ -119,7 +121,7 @@ impl RunningNode {
             None => open_api().await?,
         };
         let (region_socket, region) = bind_if_set("listen.region", settings.listen.region).await?.unzip();
-        let links = regions::start(settings, &services, region_socket, env, meter, runtimes);
+        let links = regions::start(settings, &services, forwarder, region_socket, env, meter, runtimes);
         let delivery = ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| {
             features::start_workers(&delivery, &services.leaders, meter, &stop);
             delivery.run(stop)
@@ -318,7 +320,7 @@ fn delivery_service(
     settings: &Settings,
     bootstrap: &Bootstrap,
     databases: &Databases,
-    services: &BaseServices,
+    (services, forwarder): (&BaseServices, &Arc<Forwarder>),
     env: &Env,
     meter: &Meter,
     runtimes: &Runtimes,
@@ -339,7 +341,7 @@ fn delivery_service(
         spawn: runtimes.tasks(),
         outbound: bootstrap.outbound.clone(),
         adapters: bascule_adapters::all(&bootstrap.adapter_ports),
-        forwarder: crate::services::regions::forwarder(services, Arc::clone(&databases.rows) as _, env),
+        forwarder: Arc::clone(forwarder) as _,
         responder: Arc::clone(&services.responder) as _,
         recorder: bootstrap.recorder.clone().map(|recorder| recorder as _),
         role_tokens: services.token_issuer.clone().map(|issuer| issuer as _),

@@ -68,9 +68,7 @@ impl Leader {
             id: Bytes::from_static(&[1; 16]),
             frame: Bytes::from_static(b"m"),
             delay_s,
-            replaces: None,
-            fifo: None,
-            token: None,
+            ..NewMessage::default()
         };
         self.run(
             time_ms,

@@ -6,6 +6,7 @@
 
 mod access;
 mod block;
+mod encoded_block;
 pub mod explain;
 mod handlers;
 mod lookup;

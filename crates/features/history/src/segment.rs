@@ -21,6 +21,7 @@ use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::shares::BytesByAccount;
 
 use crate::block::{Block, Gap, GapCause};
+use crate::encoded_block::EncodedBlock;
 
 /// A page takes no more blocks once it has this size.
 pub(crate) const PAGE_BYTES: u64 = 256 << 10;
@@ -101,6 +102,45 @@ fn id_entry(id: &[u8], page: u8) -> u64 {
     ((hash ^ (hash >> 32)) & !0xff) | u64::from(page)
 }
 
+/// What a block adds to the index, on whichever page it is written.
+pub(crate) struct BlockIndex {
+    /// The entries of its event ids, for page 0.
+    ids: Vec<u64>,
+    /// The hashes of its [`Key`]s.
+    keys: Vec<u32>,
+    /// The time of its oldest event; the maximum if it has none.
+    pub(crate) oldest_ms: u64,
+    newest_ms: u64,
+    estimated_size: u64,
+    account_sizes: BytesByAccount,
+}
+
+impl BlockIndex {
+    pub(crate) fn of(block: &Block) -> Self {
+        let (mut ids, mut keys, mut bus) = (Vec::new(), Vec::new(), None);
+        let (mut oldest_ms, mut newest_ms) = (u64::MAX, 0_u64);
+        for event in block.events() {
+            ids.push(id_entry(event.id, 0));
+            oldest_ms = oldest_ms.min(event.with.received_ms);
+            newest_ms = newest_ms.max(event.with.received_ms);
+            if bus.replace(event.bus()) != Some(event.bus()) {
+                keys.push(Key::Bus(event.bus()).hashed());
+            }
+        }
+        let same_run = |a: u64, b: u64| a / RUN_SEQUENCES == b / RUN_SEQUENCES;
+        for of in &block.progress {
+            for run in of.attempts.chunk_by(|a, b| same_run(a.sequence, b.sequence)) {
+                keys.push(Key::Attempts(of.group, run[0].sequence).hashed());
+            }
+            for run in of.ends.chunk_by(|a, b| same_run(a.sequence, b.sequence)) {
+                keys.push(Key::Ends(of.group, run[0].sequence).hashed());
+            }
+        }
+        let (estimated_size, account_sizes) = (block.estimated_size(), block.account_sizes());
+        Self { ids, keys, oldest_ms, newest_ms, estimated_size, account_sizes }
+    }
+}
+
 /// Consecutive blocks.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Page {
@@ -123,8 +163,7 @@ impl Page {
         self.keys.binary_search(&hashed_key).is_ok()
     }
 
-    fn add(&mut self, key: Key) {
-        let hashed = key.hashed();
+    fn add(&mut self, hashed: u32) {
         if let Err(at) = self.keys.binary_search(&hashed) {
             self.keys.insert(at, hashed);
         }
@@ -256,45 +295,41 @@ impl Segment {
     }
 
     /// Writes a block. After a failure, the next block overwrites what was written.
-    pub(crate) fn append(&mut self, folder: &Folder, file: &File, block: &Block) -> io::Result<()> {
+    pub(crate) fn append(
+        &mut self,
+        folder: &Folder,
+        file: &File,
+        block: &EncodedBlock,
+        now_ms: u64,
+        gaps: &[Gap],
+    ) -> io::Result<()> {
         let start = self.block_bytes();
-        let (length, encrypted) = self.encrypt(folder, (BLOCKS, start), &block.encode_to_vec())?;
+        let (length, encrypted) = self.encrypt(folder, (BLOCKS, start), &block.plaintext(now_ms, gaps))?;
         file.write_all_at(&length, start)?;
         file.write_all_at(&encrypted, start + 4)?;
-        self.index(block, start + 4 + encrypted.len() as u64);
+        self.index(&block.index, now_ms, gaps, start + 4 + encrypted.len() as u64);
         Ok(())
     }
 
     /// Adds the next block, which ends at `end`, to the index.
-    fn index(&mut self, block: &Block, end: u64) {
+    fn index(&mut self, block: &BlockIndex, block_ms: u64, block_gaps: &[Gap], end: u64) {
         let start = self.block_bytes();
         let Summary { pages, gaps, written_ms, accounts, .. } = &mut self.summary;
-        block.add_sizes(end - start, accounts);
+        for (account, size) in &block.account_sizes {
+            *accounts.entry(*account).or_default() += size * (end - start) / block.estimated_size;
+        }
         if pages.last().is_none_or(|page| page.end - page.start >= PAGE_BYTES) {
             pages.push(Page { start, end, oldest_ms: u64::MAX, newest_ms: 0, keys: Vec::new() });
         }
         let number = pages.len() - 1;
-        let (page, mut bus) = (&mut pages[number], None);
+        let page = &mut pages[number];
         page.end = end;
-        for event in block.events() {
-            self.ids.push(id_entry(event.id, number as u8));
-            page.oldest_ms = page.oldest_ms.min(event.with.received_ms);
-            page.newest_ms = page.newest_ms.max(event.with.received_ms);
-            if bus.replace(event.bus()) != Some(event.bus()) {
-                page.add(Key::Bus(event.bus()));
-            }
-        }
-        let same_run = |a: u64, b: u64| a / RUN_SEQUENCES == b / RUN_SEQUENCES;
-        for of in &block.progress {
-            for run in of.attempts.chunk_by(|a, b| same_run(a.sequence, b.sequence)) {
-                page.add(Key::Attempts(of.group, run[0].sequence));
-            }
-            for run in of.ends.chunk_by(|a, b| same_run(a.sequence, b.sequence)) {
-                page.add(Key::Ends(of.group, run[0].sequence));
-            }
-        }
-        block.gaps.iter().for_each(|gap| gap.add_to(gaps));
-        *written_ms = block.written_ms.max(*written_ms);
+        page.oldest_ms = page.oldest_ms.min(block.oldest_ms);
+        page.newest_ms = page.newest_ms.max(block.newest_ms);
+        block.keys.iter().for_each(|hashed| page.add(*hashed));
+        self.ids.extend(block.ids.iter().map(|entry| entry | u64::from(number as u8)));
+        block_gaps.iter().for_each(|gap| gap.add_to(gaps));
+        *written_ms = block_ms.max(*written_ms);
     }
 
     /// Writes the index file, and frees the ids. After a failure they stay in memory.
@@ -350,7 +385,7 @@ impl Segment {
             if let Some(from_ms) = damaged_from.take() {
                 Gap::new(GapCause::Damaged, from_ms, block.written_ms).add_to(&mut self.summary.gaps);
             }
-            self.index(&block, end);
+            self.index(&BlockIndex::of(&block), block.written_ms, &block.gaps, end);
         }
         if let Some(from_ms) = damaged_from {
             Gap::new(GapCause::Damaged, from_ms, now_ms).add_to(&mut self.summary.gaps);

@@ -48,7 +48,7 @@ impl Block {
         arrivals.chain(progress).filter(|(_, size)| *size > 0)
     }
 
-    fn estimated_size(&self) -> u64 {
+    pub(crate) fn estimated_size(&self) -> u64 {
         self.sizes().map(|(_, size)| size as u64).sum::<u64>().max(1)
     }
 
@@ -62,12 +62,13 @@ impl Block {
         self.owners = owners;
     }
 
-    /// Adds the block's `bytes` to the accounts of its records.
-    pub(crate) fn add_sizes(&self, bytes: u64, accounts: &mut BytesByAccount) {
-        let all = self.estimated_size();
+    /// Returns what each account takes of the estimated size.
+    pub(crate) fn account_sizes(&self) -> BytesByAccount {
+        let mut accounts = BytesByAccount::new();
         for (account, size) in self.sizes().filter_map(|(uid, size)| Some((self.owners.get(&uid)?, size))) {
-            *accounts.entry(*account).or_default() += size as u64 * bytes / all;
+            *accounts.entry(*account).or_default() += size as u64;
         }
+        accounts
     }
 
     /// Keeps the records from `oldest_ms` on for which their account has room. The block takes `bytes` now.

@@ -12,6 +12,7 @@ use prost::Message as _;
 use bascule_model::shares;
 
 use crate::block::{Block, Gap, GapCause};
+use crate::encoded_block::EncodedBlock;
 use crate::segment::{Folder, SEGMENT_LIMIT_BYTES, Segment};
 
 /// The smallest size at which a segment is closed.
@@ -104,24 +105,29 @@ impl Store {
     }
 
     /// Appends blocks and gaps, and deletes what exceeds the retention. Returns the number of records that were lost.
-    pub(crate) fn write(&mut self, mut blocks: Vec<Block>, gaps: &[Gap], retention: Retention, now_ms: u64) -> u64 {
+    pub(crate) fn write(
+        &mut self,
+        blocks: Vec<impl Into<EncodedBlock>>,
+        gaps: &[Gap],
+        retention: Retention,
+        now_ms: u64,
+    ) -> u64 {
+        let mut blocks: Vec<EncodedBlock> = blocks.into_iter().map(Into::into).collect();
         gaps.iter().for_each(|gap| gap.add_to(&mut self.unwritten_gaps));
         if blocks.is_empty() && !self.unwritten_gaps.is_empty() {
-            blocks.push(Block::default());
+            blocks.push(Block::default().into());
         }
         let mut lost = 0;
         self.maintain(retention, now_ms);
-        for mut block in blocks {
-            block.written_ms = now_ms;
-            block.gaps.clone_from(&self.unwritten_gaps);
-            let appended = self.append(&block, now_ms);
+        for block in blocks {
+            let unwritten_gaps = self.unwritten_gaps.clone();
+            let appended = self.append(&block, now_ms, &unwritten_gaps);
             if appended.is_ok() {
                 self.unwritten_gaps.clear();
                 self.is_failing = false;
-            } else if block.count() > 0 {
-                lost += block.count();
-                let from_ms = block.arrivals.iter().map(|arrivals| arrivals.received_ms).min().unwrap_or(now_ms);
-                Gap::new(GapCause::WriteFailed, from_ms, now_ms).add_to(&mut self.unwritten_gaps);
+            } else if block.count > 0 {
+                lost += block.count;
+                Gap::new(GapCause::WriteFailed, block.index.oldest_ms, now_ms).add_to(&mut self.unwritten_gaps);
             }
             self.report(appended);
             if self.is_full(retention, now_ms) {
@@ -142,10 +148,10 @@ impl Store {
         }
     }
 
-    fn append(&mut self, block: &Block, now_ms: u64) -> io::Result<()> {
+    fn append(&mut self, block: &EncodedBlock, now_ms: u64, gaps: &[Gap]) -> io::Result<()> {
         self.begin_segment(now_ms)?;
         let (Some((file, _)), Some(segment)) = (&self.open, self.segments.back_mut()) else { return Ok(()) };
-        Arc::make_mut(segment).append(&self.folder, file, block)
+        Arc::make_mut(segment).append(&self.folder, file, block, now_ms, gaps)
     }
 
     /// There is always an open segment, even an empty one: it holds `since_ms`, and shows a crash to the next start.
@@ -209,7 +215,7 @@ impl Store {
             }
         }
         for block in kept.into_iter().rev() {
-            self.append(&Block { written_ms: now_ms, ..block }, now_ms)?;
+            self.append(&EncodedBlock::from(block), now_ms, &[])?;
             if self.is_full(retention, now_ms) {
                 self.close();
             }

@@ -5,6 +5,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use futures_util::future::join_all;
+
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::payload_crypto::FrameBinding;
@@ -12,6 +14,7 @@ use bascule_statemachine::codec::shard::Stamp;
 use bascule_view::View;
 
 use crate::block::{Block, KeptEvent};
+use crate::encoded_block::EncodedBlock;
 use crate::node::NodeHistory;
 use crate::payload_rates::PayloadRates;
 use crate::record::TargetName;
@@ -25,6 +28,10 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(250);
 const IDLE_INTERVAL_MS: u64 = 5_000;
 /// How long a batch waits for the view that matched its events, and for each key.
 const WAIT_LIMIT_MS: u64 = 1_000;
+/// A batch gets one encoding thread for this many cores.
+const CORES_PER_ENCODER: usize = 4;
+/// The threads that encode one batch. They come from the pool that all blocking work shares.
+const ENCODERS_LIMIT_COUNT: usize = 8;
 
 /// Writes until the node stops, or its history is dropped.
 pub(crate) async fn run(node: Weak<NodeHistory>) {
@@ -73,12 +80,9 @@ impl Writer {
         self.payload_rates.limit_stored(&mut blocks, &followed, boot_ms * 1_000);
         encrypt_payloads(node, &view, plaintexts, &mut blocks).await;
         let views: Vec<Arc<View>> = previous.into_iter().chain(views).chain([view]).collect();
+        let Some(blocks) = encode(node, blocks, views, followed).await else { return };
         let begins_now = std::mem::take(&mut self.was_below_level);
         let write = move |node: &NodeHistory| {
-            for block in &mut blocks {
-                name_targets(block, &views, &followed);
-                block.note_owners(|uid| views.iter().rev().find_map(|view| owner_of(view, Uid(uid))));
-            }
             let (now_ms, mut store) = (node.ports.clock.wall().0, node.store.lock());
             if begins_now {
                 store.begin_at(now_ms);
@@ -94,6 +98,45 @@ impl Writer {
         };
         node.blocking(write).await;
     }
+}
+
+/// Completes and encodes the blocks on several threads, and keeps their order. Returns `None` if the node stops first.
+async fn encode(
+    node: &Arc<NodeHistory>,
+    blocks: Vec<Block>,
+    views: Vec<Arc<View>>,
+    followed: Vec<GroupId>,
+) -> Option<Vec<EncodedBlock>> {
+    let mut encoders = Vec::new();
+    for part in split(blocks, node.ports.spawn.threads()) {
+        let (views, followed) = (views.clone(), followed.clone());
+        encoders.push(node.blocking(move |_| encode_part(part, &views, &followed)));
+    }
+    let mut encoded = Vec::new();
+    for part in join_all(encoders).await {
+        encoded.extend(part?);
+    }
+    Some(encoded)
+}
+
+/// Divides the blocks into a run of consecutive ones for each encoding thread.
+fn split<T>(blocks: Vec<T>, cores: usize) -> Vec<Vec<T>> {
+    let encoders = cores.div_ceil(CORES_PER_ENCODER).clamp(1, ENCODERS_LIMIT_COUNT);
+    let length = blocks.len().div_ceil(encoders);
+    let (mut parts, mut rest) = (Vec::new(), blocks.into_iter());
+    while !rest.as_slice().is_empty() {
+        parts.push(rest.by_ref().take(length).collect());
+    }
+    parts
+}
+
+fn encode_part(blocks: Vec<Block>, views: &[Arc<View>], followed: &[GroupId]) -> Vec<EncodedBlock> {
+    let encode = |mut block: Block| {
+        name_targets(&mut block, views, followed);
+        block.note_owners(|uid| views.iter().rev().find_map(|view| owner_of(view, Uid(uid))));
+        EncodedBlock::from(block)
+    };
+    blocks.into_iter().map(encode).collect()
 }
 
 fn newest_control_index(blocks: &[Block]) -> ControlIndex {
@@ -164,4 +207,28 @@ pub(crate) fn name_of(view: &View, target: Uid) -> Option<TargetName> {
         target_id: lane.target.id.as_str().to_owned(),
         target_arn: lane.target.arn.to_string(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn more_cores_share_a_batch_and_keep_its_order() {
+        let none: &[usize] = &[];
+        for (cores, count, expected) in [
+            (16, 0, none),
+            (2, 16, &[16]),
+            (4, 16, &[16]),
+            (8, 15, &[8, 7]),
+            (16, 1, &[1]),
+            (16, 16, &[4; 4]),
+            (256, 16, &[2; 8]),
+        ] {
+            let blocks: Vec<u32> = (0..count).collect();
+            let parts = split(blocks.clone(), cores);
+            assert_eq!(parts.iter().map(Vec::len).collect::<Vec<_>>(), expected, "{cores} cores");
+            assert_eq!(parts.concat(), blocks, "{cores} cores");
+        }
+    }
 }

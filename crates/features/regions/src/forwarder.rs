@@ -8,6 +8,7 @@
 //! order. So a failed transfer writes nothing and counts no attempt, and the oldest event probes the link. Only an
 //! event that the other bus's policy denies is parked by itself.
 
+mod floors;
 mod lane;
 mod outcomes;
 

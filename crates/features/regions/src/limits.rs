@@ -16,6 +16,12 @@ pub const TRANSFER_SHORTEST_MS: u64 = 10_000;
 pub const TRANSFER_SLOWEST_BYTES_PER_MS: u64 = 10;
 /// More than the time limits of the largest transfer and of its repeat.
 pub const TRANSFER_LONGEST_MS: u64 = 600_000;
+/// The pause between two rounds in which a sender reports the floors that have passed events.
+pub const FLOOR_REPORT_INTERVAL_MS: u64 = 60_000;
+/// How often a sender repeats the report of an idle lane, for a receiver that was restored from a backup.
+pub const FLOOR_REPEAT_INTERVAL_MS: u64 = 6 * 3_600_000;
+/// Maximum concurrent reports of floors, per node and link.
+pub const FLOOR_LIMIT_REPORTS: usize = 16;
 /// How old a view may be when it lets an event cross. This bounds how long a revocation takes.
 pub const VIEW_LIMIT_MS: u64 = 3_000;
 

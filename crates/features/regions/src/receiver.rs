@@ -103,6 +103,10 @@ impl Receiver {
         let permit = admission.authorize(None)?;
         if request.validate_only {
             audit.checked(subject);
+            if request.reports_floors && request.floor > 0 {
+                let report = Box::pin(publisher.report_floor(&view, permit, header.lane, request.floor));
+                report.await.map_err(|error| unavailable(&error))?;
+            }
             return Ok(Vec::new());
         }
         let (passed, throttled) = self.throttle(&acceptance, header, request.events.len());
@@ -127,7 +131,8 @@ impl Receiver {
         let sender = &header.sender;
         let name = if sender.rule_arn.is_empty() { sender.region } else { sender.rule_arn };
         let origin = Origin::of(OriginKind::Region, name.to_owned());
-        let transfer = Transfer { bus, lane, floor: request.floor, rewind: request.rewind, events, origin };
+        let TransferRequest { floor, rewind, reports_floors, .. } = *request;
+        let transfer = Transfer { bus, lane, floor, rewind, reports_floors, events, origin };
         let may_write = || self.is_still_admitted(peer, &view, &context, request, &places);
         let store = Box::pin(publisher.transfer(&view, transfer, &may_write));
         let unrecorded = |why: String| {

@@ -175,6 +175,18 @@ impl Peers for GatedPeers {
         })
     }
 
+    fn append_for_group(
+        &self,
+        peer: NodeId,
+        group: GroupId,
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
+        Box::pin(async move {
+            self.gate.pass(peer).await?;
+            self.peers.append_for_group(peer, group, self.gate.while_open(peer, requests)).await
+        })
+    }
+
     fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
         Box::pin(async move {
             self.gate.pass_to_vote(peer, &request).await?;

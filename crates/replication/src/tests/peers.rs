@@ -174,7 +174,7 @@ async fn three(wire: &Arc<MemoryNetwork>) -> Vec<Node> {
         nodes.push(start(wire, NodeId(id), &copies).await);
     }
     let first = &nodes[0].group;
-    first.initialize(NodeId(1), Peer::default()).await.unwrap();
+    first.initialize([(NodeId(1), Peer::default())].into()).await.unwrap();
     first.wait_for_leadership(NodeId(1), LIMIT).await.unwrap();
     for id in [2, 3] {
         first.add_learner(NodeId(id), Peer::default()).await.unwrap();

@@ -68,7 +68,7 @@ pub(super) async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
         GroupMachine::new(Arc::clone(&tables) as _, Arc::clone(&tables) as _, Arc::new(Threads), GROUP, shard);
     let timing = Timing { heartbeat_ms: 150, election_min_ms: 500, election_max_ms: 900 };
     let group = Group::start(GROUP, NODE, timing, store, machine, Arc::new(NoPeers)).await.unwrap();
-    group.initialize(NODE, Peer::default()).await.unwrap();
+    group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let time = GroupTime::new(GROUP, TimeSources::new(Arc::new(Unused), tables));
     let (handle, proposer) = ProposerHandle::new(group, GROUP, Arc::default(), time, Arc::new(Unused));

@@ -1,4 +1,5 @@
 //! Sends outgoing peer RPCs over one connection per peer, plus one for snapshots and audit files, and one for waits.
+//! With many cores, the appends and proposals of shard groups spread over further connections.
 //!
 //! Snapshots use their own TCP connection, because a heartbeat queued behind megabytes of rows would arrive late and
 //! trigger an election. Waits for messages are many and often cancelled, and too many cancellations close a connection.
@@ -6,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use futures_util::{StreamExt, future, stream};
+use futures_util::{StreamExt, TryFutureExt, future, stream};
 use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::{Semaphore, oneshot};
@@ -20,7 +21,7 @@ use bascule_api::peer::v1::{
 };
 use bascule_model::ambient::{Clock, Entropy, PortFuture, Spawn};
 use bascule_model::name::AccountId;
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{GroupId, NodeId};
 use bascule_pki::peering::PeerTls;
 use bascule_statemachine::ports::propose::ControlChange;
 use bascule_statemachine::ports::query::forwarded::ForwardedQuery;
@@ -29,6 +30,7 @@ use crate::peer_codec;
 use crate::peers::{AskResult, ControlResult, PeerError, PeerStream, Peers, ShardProposal, ShardResult};
 use crate::transport::call_slots::CallKind;
 use crate::transport::cancellable_requests;
+use crate::transport::group_connections::{GroupConnections, connection_count};
 use crate::transport::limits::{MESSAGE_LIMIT_BYTES, NODE_LIMIT_SNAPSHOTS};
 use crate::transport::link::{LinkContext, PeerLink};
 use crate::transport::outcome;
@@ -61,6 +63,8 @@ pub struct ConnectionPorts {
 pub struct PeerConnections {
     context: Arc<LinkContext>,
     links: Mutex<BTreeMap<(NodeId, LinkPurpose), Arc<PeerLink>>>,
+    /// Locked before `links`.
+    groups: Mutex<BTreeMap<NodeId, GroupConnections>>,
     snapshots: Arc<Semaphore>,
     #[cfg(debug_assertions)]
     stall: super::injected_stall::InjectedStall,
@@ -70,6 +74,8 @@ pub struct PeerConnections {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum LinkPurpose {
     Calls,
+    /// A further connection for shard groups, numbered from 1.
+    Groups(usize),
     Snapshots,
     Waits,
 }
@@ -84,6 +90,7 @@ impl PeerConnections {
         Arc::new(Self {
             context,
             links: Mutex::default(),
+            groups: Mutex::default(),
             snapshots,
             #[cfg(debug_assertions)]
             stall: Default::default(),
@@ -117,10 +124,53 @@ impl PeerConnections {
         Ok(Arc::clone(link))
     }
 
+    /// Returns the link for a group's appends and proposals.
+    fn group_link(&self, peer: NodeId, group: GroupId) -> Result<Arc<PeerLink>, PeerError> {
+        let count = || connection_count(self.context.spawn.threads(), self.peer_count());
+        let number = self.groups.lock().entry(peer).or_default().number(group, count);
+        self.link(peer, if number == 0 { LinkPurpose::Calls } else { LinkPurpose::Groups(number) })
+    }
+
+    #[cfg(test)]
+    pub(super) fn link_count(&self) -> usize {
+        self.links.lock().len()
+    }
+
+    /// Counts the other members. Each has a link, because each gets heartbeats.
+    fn peer_count(&self) -> usize {
+        let links = self.links.lock();
+        let called = links.keys().filter(|(_, purpose)| *purpose == LinkPurpose::Calls);
+        called.filter(|(peer, _)| !self.context.directory.addresses(*peer).is_empty()).count()
+    }
+
+    /// Reconnects the further links to a peer that responds. An idle link would otherwise remember an old outage, and
+    /// fail the first append of a new leader.
+    fn connect_group_links(&self, peer: NodeId) {
+        let further = (peer, LinkPurpose::Groups(1))..=(peer, LinkPurpose::Groups(usize::MAX));
+        let links: Vec<_> = self.links.lock().range(further).map(|(_, link)| Arc::clone(link)).collect();
+        links.iter().for_each(PeerLink::connect);
+    }
+
     /// Makes a unary call.
-    async fn unary_call<Q: Message, A, F>(
+    fn unary_call<Q: Message, A, F, C>(
         &self,
         peer: NodeId,
+        kind: CallKind,
+        request: Q,
+        call: C,
+    ) -> impl Future<Output = Result<A, PeerError>>
+    where
+        C: FnOnce(PeerChannel, Q) -> F,
+        F: Future<Output = Result<Response<A>, Status>>,
+    {
+        self.unary_call_for_group(peer, GroupId::CONTROL, kind, request, call)
+    }
+
+    /// Makes a unary call on a group's connection. All groups share the peer's permits.
+    async fn unary_call_for_group<Q: Message, A, F>(
+        &self,
+        peer: NodeId,
+        group: GroupId,
         kind: CallKind,
         request: Q,
         call: impl FnOnce(PeerChannel, Q) -> F,
@@ -138,16 +188,18 @@ impl PeerConnections {
         let Some(_open) = link.calls.take(kind).await else {
             return Err(PeerError::Unreachable { peer, why: "too many concurrent requests to this peer".to_owned() });
         };
-        let wire = link.wire().await?;
+        let route = if waits || group == GroupId::CONTROL { Arc::clone(&link) } else { self.group_link(peer, group)? };
+        let wire = route.wire().await?;
         call(wire, request).await.map(Response::into_inner).map_err(|status| outcome::error(peer, &status))
     }
 
     async fn stream(
         &self,
         peer: NodeId,
+        group: GroupId,
         requests: PeerStream<AppendRequest>,
     ) -> Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError> {
-        let wire = self.link(peer, LinkPurpose::Calls)?.wire().await?;
+        let wire = self.group_link(peer, group)?.wire().await?;
         #[cfg(debug_assertions)]
         let requests = self.stall.wrap(peer, requests);
         // The HTTP library would keep sending requests after the response stream is dropped, so end both together.
@@ -211,7 +263,16 @@ impl Peers for PeerConnections {
         peer: NodeId,
         requests: PeerStream<AppendRequest>,
     ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
-        Box::pin(self.stream(peer, requests))
+        self.append_for_group(peer, GroupId::CONTROL, requests)
+    }
+
+    fn append_for_group(
+        &self,
+        peer: NodeId,
+        group: GroupId,
+        requests: PeerStream<AppendRequest>,
+    ) -> PortFuture<'_, Result<PeerStream<Result<AppendAnswer, PeerError>>, PeerError>> {
+        Box::pin(self.stream(peer, group, requests))
     }
 
     fn vote(&self, peer: NodeId, request: VoteRequest) -> PortFuture<'_, Result<VoteAnswer, PeerError>> {
@@ -235,9 +296,10 @@ impl Peers for PeerConnections {
     }
 
     fn heartbeat(&self, peer: NodeId, request: GreetRequest) -> PortFuture<'_, Result<GreetAnswer, PeerError>> {
-        Box::pin(self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
+        let call = self.unary_call(peer, CallKind::Cluster, request, |wire, request| async move {
             wire.backbone().greet(request).await
-        }))
+        });
+        Box::pin(call.inspect_ok(move |_| self.connect_group_links(peer)))
     }
 
     fn propose_control(&self, peer: NodeId, change: ControlChange) -> PortFuture<'_, Result<ControlResult, PeerError>> {
@@ -250,8 +312,11 @@ impl Peers for PeerConnections {
     fn propose_shard(&self, peer: NodeId, proposal: ShardProposal) -> PortFuture<'_, Result<ShardResult, PeerError>> {
         let waits = waiting_receives::of_call(&proposal.commands).is_some();
         let kind = if waits { CallKind::WaitingReceive } else { CallKind::Proposal(proposal.account) };
+        let group = proposal.group;
         Box::pin(peer_codec::send_commands(proposal, move |request| {
-            self.unary_call(peer, kind, request, |wire, request| async move { wire.backbone().propose(request).await })
+            self.unary_call_for_group(peer, group, kind, request, |wire, request| async move {
+                wire.backbone().propose(request).await
+            })
         }))
     }
 

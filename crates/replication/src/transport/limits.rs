@@ -12,8 +12,12 @@ pub const CONNECT_LIMIT_MS: u64 = 2_000;
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
 /// Maximum concurrent incoming connections, including handshakes. Further connections are closed.
 pub const LISTENER_LIMIT_CONNECTIONS: usize = 256;
-/// Maximum concurrent connections from one node. It needs three, but may reconnect before its old connections time out.
+/// Maximum concurrent connections from one node. It needs up to six, but may reconnect before its old ones time out.
 pub const NODE_LIMIT_CONNECTIONS: usize = 12;
+/// Maximum connections that carry the Raft groups to one peer. A node uses one for every four cores.
+pub const PEER_LIMIT_CONNECTIONS: usize = 4;
+/// In a larger cluster, a node uses only one such connection to each peer.
+pub const SPREAD_LIMIT_NODES: usize = 16;
 /// Maximum concurrent handshakes, so that unauthenticated clients cannot use all connection slots.
 pub const LISTENER_LIMIT_HANDSHAKES: usize = 64;
 /// Maximum concurrent handshakes from one address.
@@ -86,7 +90,9 @@ pub const REASON_LIMIT_BYTES: usize = 512;
 pub const JOIN_CALL_LIMIT_MS: u64 = 20_000;
 
 const _: () = assert!(crate::limits::ENTRY_LIMIT_BYTES < MESSAGE_LIMIT_BYTES);
-const _: () = assert!(NODE_LIMIT_CONNECTIONS >= 3 && NODE_LIMIT_CONNECTIONS < LISTENER_LIMIT_CONNECTIONS);
+// Snapshots and waits have one connection each, and a new certificate replaces all connections at once.
+const _: () = assert!(2 * (PEER_LIMIT_CONNECTIONS + 2) <= NODE_LIMIT_CONNECTIONS);
+const _: () = assert!(SPREAD_LIMIT_NODES * NODE_LIMIT_CONNECTIONS < LISTENER_LIMIT_CONNECTIONS);
 const _: () = assert!(LISTENER_LIMIT_HANDSHAKES < LISTENER_LIMIT_CONNECTIONS);
 const _: () = assert!(ADDRESS_LIMIT_HANDSHAKES < LISTENER_LIMIT_HANDSHAKES);
 // The rest is for the append streams of 257 groups.

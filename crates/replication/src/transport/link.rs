@@ -105,6 +105,11 @@ impl PeerLink {
         Box::pin(self.wait_for_connection())
     }
 
+    /// Connects in the background, unless the link is connected or backs off.
+    pub(super) fn connect(self: &Arc<Self>) {
+        drop(self.find());
+    }
+
     async fn wait_for_connection(self: &Arc<Self>) -> Result<PeerChannel, PeerError> {
         let unreachable = |why| PeerError::Unreachable { peer: self.peer, why };
         let mut attempt = match self.find() {

@@ -1,4 +1,4 @@
-//! The transport between nodes: gRPC over one mutual TLS connection per node pair, direction and purpose.
+//! The transport between nodes: gRPC over mutual TLS connections, apart for each node pair, direction and purpose.
 //!
 //! In: a bound socket, the node's certificates, the local `Peers` and `Admission` handlers, peer addresses and
 //! membership.
@@ -13,6 +13,7 @@ mod cancellable_requests;
 mod connection_slots;
 pub mod connections;
 mod executor;
+mod group_connections;
 #[cfg(debug_assertions)]
 mod injected_stall;
 pub mod joining;

@@ -5,11 +5,12 @@ use bascule_model::id::{ArrivalId, DeliveryId, EventId};
 use bascule_model::uid::{GroupId, Sequence, Uid};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::replay::{ReplayPosition, ReplayedEvent};
-use bascule_statemachine::codec::shard::{Kind, Redeliver, Stamp};
+use bascule_statemachine::codec::shard::{Event, Kind, Redeliver, Stamp};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::StoredDeadLetter;
 use bascule_statemachine::shard::reply::Reply;
 use bascule_view::{Lane, View, group_selector};
+use bytes::Bytes;
 
 use super::proposal::{EventOrigin, unexpected};
 use super::{EventPublisher, slots};
@@ -103,6 +104,16 @@ impl EventPublisher {
         command: Redeliver,
     ) -> Result<Option<Sequence>, EntryError> {
         let command = Redeliver { sequence: letter.sequence.0, target: letter.target.0, ..command };
+        let Some(event) = command.event.as_ref().filter(|event| self.has_moved(letter.group, event)) else {
+            return first_sequence(self.propose(letter.group, Kind::Redeliver(command)).await?);
+        };
+        // Check, store, and only then remove the letter. A failure between the steps then loses no event.
+        let event = Some(Event { stamp: Some(Stamp::default()), frame: Bytes::new(), ..event.clone() });
+        let check = Redeliver { event, skip: Vec::new(), is_release: true, is_check: true, ..command };
+        match self.propose(letter.group, Kind::Redeliver(check)).await? {
+            Reply::Noted => {}
+            gone_or_held => return first_sequence(gone_or_held),
+        }
         let place = ReplayPosition { major: letter.sequence.0, minor: letter.target.0 };
         let Some(removal) = self.redeliver_moved(letter.group, place, &command).await? else {
             return first_sequence(self.propose(letter.group, Kind::Redeliver(command)).await?);

@@ -22,7 +22,7 @@ use bascule_statemachine::codec::shard::{Event, OrderStamp, Origin, Stamp, Token
 use bascule_statemachine::level::Feature;
 use bascule_view::{Bus, Lane, Rule, View, group_selector, rule_stamp};
 
-use super::{EventPublisher, audit, keys, slots};
+use super::{EventPublisher, audit, keys};
 use crate::archiving::{self, MatchedArchives};
 use crate::envelope::Envelope;
 use crate::error::EntryError;
@@ -340,7 +340,7 @@ impl EventPublisher {
         // Every event passes here, so one that is replayed or sent again also goes to the end of its key's line.
         let key = self.key_mac(uid, (payload.ordering_account, &payload.ordering_key));
         let order = |key: [u8; 16]| OrderStamp {
-            slot: slots::stored(view, group_selector::slot_of(bus.account, uid, &key)),
+            slot: view.has(Feature::Growth).then(|| group_selector::slot_of(bus.account, uid, &key)),
             ..keys::order_stamp(view, key, &stamp.rules)
         };
         let stamp = Stamp { order: key.map(order).map(Box::new), ..stamp };

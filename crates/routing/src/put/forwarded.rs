@@ -1,12 +1,18 @@
 //! Publishes events that come from another bus, in this region or in another one. Their content stays as it is.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
+use futures_util::future::join_all;
 
 use bascule_authz::permit::{Permit, PermittedBus};
 use bascule_model::id::{self, ArrivalId, EventId};
+use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::{AppendTransfer, Event, Origin};
-use bascule_statemachine::limits::TRANSFER_LIMIT_EVENTS;
+use bascule_statemachine::codec::shard::{AppendTransfer, Event, Kind, Origin};
+use bascule_statemachine::level::Feature;
+use bascule_statemachine::limits::{SLOTS_COUNT, TRANSFER_LIMIT_EVENTS};
+use bascule_statemachine::shard::reply::Reply;
 use bascule_view::View;
 
 use super::entrance::{Admitted, Audience, Content, Transferred, token};
@@ -42,6 +48,8 @@ pub struct Transfer {
     pub floor: u64,
     /// Whether `floor` replaces a higher one, because the sender was restored from a backup.
     pub rewind: bool,
+    /// Whether the sender also reports its floor without events.
+    pub reports_floors: bool,
     /// The events, in order.
     pub events: Vec<ForwardedEvent>,
     /// The rule that forwards them.
@@ -89,7 +97,7 @@ impl EventPublisher {
         transfer: Transfer,
         may_write: &(dyn Fn() -> bool + Sync),
     ) -> Result<Vec<Result<Transferred, EntryError>>, EntryError> {
-        let Transfer { bus, lane, floor, rewind, events, origin } = transfer;
+        let Transfer { bus, lane, floor, rewind, reports_floors, events, origin } = transfer;
         let bus = destination(view, bus)?;
         let group = proposal::fixed_group(view, &bus, &lane)?;
         if let Some(shortage) = self.propose.disk_shortage(group) {
@@ -108,9 +116,8 @@ impl EventPublisher {
                 Err(failure) => results.push(Err(failure)),
             }
         }
-        // If a forwarder's ARN is changed, what the old bus has stored must not count as a repeat for the new one.
-        let lane = Bytes::copy_from_slice(&id::hash("transfer-lane", &[&lane, &bus.uid.0.to_be_bytes()]));
-        let command = AppendTransfer { lane, floor, rewind, ..AppendTransfer::default() };
+        let (lane, reports_floors) = (lane_on_bus(lane, bus.uid), reports_floors && view.has(Feature::Growth));
+        let command = AppendTransfer { lane, floor, rewind, reports_floors, ..AppendTransfer::default() };
         let mut start = 0;
         while start < batch.len() {
             let end = start + count_fitting(&batch[start..]);
@@ -124,6 +131,27 @@ impl EventPublisher {
             results[position] = admitted.result();
         }
         Ok(results)
+    }
+
+    /// Tells each group that has slots a lane's floor, so that it releases the slots of the finished events.
+    ///
+    /// # Errors
+    /// Fails if a group has not taken the floor. Repeating the report is safe.
+    pub async fn report_floor(&self, view: &View, bus: Permit, lane: [u8; 16], floor: u64) -> Result<(), EntryError> {
+        // Below this level, no event holds a slot.
+        if !view.has(Feature::Growth) {
+            return Ok(());
+        }
+        let lane = lane_on_bus(lane, destination(view, bus)?.uid);
+        let kind = Kind::AppendTransfer(AppendTransfer { lane, floor, reports_floors: true, ..Default::default() });
+        let mut proposals = Vec::new();
+        for group in groups_with_slots(view) {
+            proposals.push(self.propose_to(Some(group), &kind, 0, EventOrigin::Caller));
+        }
+        join_all(proposals).await.into_iter().try_for_each(|reply| match reply? {
+            Reply::Transferred(_) => Ok(()),
+            other => Err(proposal::unexpected(&[other])),
+        })
     }
 
     /// Admits an event with the ordering key and the client token that the bus takes from it.
@@ -140,6 +168,16 @@ impl EventPublisher {
         admitted.token = token;
         Ok(admitted)
     }
+}
+
+/// If a forwarder's ARN is changed, what the old bus has stored must not count as a repeat for the new one.
+fn lane_on_bus(lane: [u8; 16], bus: Uid) -> Bytes {
+    Bytes::copy_from_slice(&id::hash("transfer-lane", &[&lane, &bus.0.to_be_bytes()]))
+}
+
+fn groups_with_slots(view: &View) -> BTreeSet<GroupId> {
+    let groups = (0..SLOTS_COUNT).filter_map(|slot| view.cluster.as_ref()?.groups_of_slot(slot));
+    groups.flat_map(<[GroupId; 2]>::from).collect()
 }
 
 fn destination(view: &View, permit: Permit) -> Result<PermittedBus<'_>, EntryError> {

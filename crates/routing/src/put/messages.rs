@@ -27,12 +27,6 @@ const DEDUPLICATION_MS: u64 = DEDUPLICATION_DEFAULT_SECONDS as u64 * 1_000;
 /// The result of each message, or `None` if the queue was deleted.
 pub type Sent = Option<Vec<Result<Accepted, EntryError>>>;
 
-/// Returns the one group that stores a FIFO queue, and `None` for another queue.
-#[must_use]
-pub fn home_group(view: &View, queue: &Queue) -> Option<GroupId> {
-    queue.is_fifo().then(|| group_selector::fifo_group(view.cluster.as_ref()?, queue.account))?
-}
-
 impl EventPublisher {
     /// Returns the remaining capacity of size-limited queues, which senders and deliveries share.
     #[must_use]
@@ -112,7 +106,7 @@ impl EventPublisher {
         }
     }
 
-    /// Stores a caller's messages in one command. Needs feature level 1.
+    /// Stores a caller's messages, with one command for each shard group. Needs feature level 1.
     ///
     /// # Errors
     /// Nothing was stored, except possibly after [`EntryError::Unknown`].
@@ -140,13 +134,26 @@ impl EventPublisher {
             let stored = messages.iter().map(|message| counted_bytes(&message.frame) as u64).sum();
             self.quotas.store(&view, Some((queue.account, stored)), None)?;
         }
+        match group_selector::fifo_groups(&view, queue).as_slice() {
+            groups @ [_, _, ..] => self.send_to_groups((queue, groups), origin, messages).await,
+            one => self.send_to_group((queue, one.first().copied()), origin, messages).await,
+        }
+    }
+
+    /// Stores messages with one command, in `group` or else in any.
+    pub(super) async fn send_to_group(
+        &self,
+        (queue, group): (&Queue, Option<GroupId>),
+        origin: EventOrigin,
+        messages: Vec<NewMessage>,
+    ) -> Result<Sent, EntryError> {
         let bytes = messages.iter().map(|message| message.frame.len() + 256).sum();
         let ids =
             messages.iter().map(|message| Ok(EventId::from_slice(&message.id).unwrap_or_default().into())).collect();
         let result_of =
             |it: &StoreResult| if it.code() == StoreCode::TokensFull { Err(self.tokens_full()) } else { Ok(it.into()) };
         let kind = Kind::SendMessages(SendMessages { queue: queue.uid.0, messages });
-        match self.propose_to(home_group(&view, queue), &kind, bytes, origin).await? {
+        match self.propose_to(group, &kind, bytes, origin).await? {
             Reply::NoQueue => Ok(None),
             Reply::Appended(_) => Ok(Some(ids)),
             Reply::Results(results) => Ok(Some(results.iter().map(result_of).collect())),

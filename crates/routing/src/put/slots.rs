@@ -53,8 +53,14 @@ fn guard(view: &View, group: GroupId, it: &ReplayedEvent) -> EventGuard {
 }
 
 impl EventPublisher {
+    /// Whether an event's key has left `group`, or is leaving it.
+    pub fn has_moved(&self, group: GroupId, event: &Event) -> bool {
+        moved_slot(&self.view_store.current(), group, event).is_some()
+    }
+
     /// Takes events that `group` is about to store again, for a replay or a redrive. Those whose key has left the group are
     /// stored behind the key's other events instead, and lose their targets here. Returns whether there were any.
+    /// Nothing takes them back, so check first that `group` would still store them.
     ///
     /// # Errors
     /// Some may have been stored. Trying again is safe.

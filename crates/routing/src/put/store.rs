@@ -64,7 +64,8 @@ fn assign_slot(view: &View, admitted: &mut Admitted) -> Result<Option<GroupId>, 
     let name = admitted.order.as_ref().map(|key| &key[..]).or(admitted.token.as_ref().map(|token| &token.mac[..]));
     let Some(name) = name else { return Ok(None) };
     let bus = view.bus_by_uid(admitted.bus).ok_or(EntryError::NoLeader)?;
-    let slot = group_selector::slot_of(bus.account, bus.uid, name);
+    let stamped = admitted.event.as_ref().and_then(|event| event.stamp.as_ref()?.order.as_ref()?.slot);
+    let slot = stamped.unwrap_or_else(|| group_selector::slot_of(bus.account, bus.uid, name));
     admitted.slot = slots::stored(view, slot);
     if let Some(token) = admitted.token.as_mut().filter(|_| admitted.order.is_none()) {
         token.slot = admitted.slot;

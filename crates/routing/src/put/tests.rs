@@ -186,6 +186,7 @@ impl Fixture {
             lane: [9; 16],
             floor,
             rewind: false,
+            reports_floors: false,
             events: Vec::new(),
             origin: Default::default(),
         };

@@ -4,8 +4,9 @@
 //! have slots, because a call with many keys costs one Raft entry in each group that it touches. A slot only ever moves to
 //! a group that has just become a key group, so each key passes through the groups in ascending order.
 
+use bascule_model::id;
 use bascule_model::time::Millis;
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, Uid};
 
 use crate::codec::control::layout::{GroupLayout, GrowthStep};
 use crate::control::topology::Cluster;
@@ -56,6 +57,20 @@ impl Cluster {
     #[must_use]
     pub fn open_groups(&self) -> &[GroupId] {
         &self.groups[..self.groups.len().saturating_sub(self.layout.closed_groups as usize)]
+    }
+
+    /// Returns the groups that a new FIFO queue gets for good. A deduplication id that must be new in the whole queue
+    /// needs one group. Otherwise the queue gets the key groups, which are few for the same reason.
+    #[must_use]
+    pub fn groups_of_new_fifo_queue(&self, queue: Uid, deduplicates_per_group: bool) -> &[GroupId] {
+        let open = self.open_groups();
+        if deduplicates_per_group {
+            return open.get(..self.key_group_count()).unwrap_or(open);
+        }
+        // Uids often rise in even steps, which would leave groups out.
+        let [high, low, ..] = id::hash("fifo queue", &[&queue.0.to_be_bytes()]);
+        let place = usize::from(u16::from_be_bytes([high, low])).checked_rem(open.len());
+        place.and_then(|place| open.get(place..=place)).unwrap_or_default()
     }
 
     /// Returns how many of the first groups have slots, or are getting some.

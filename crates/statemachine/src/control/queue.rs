@@ -1,12 +1,15 @@
 //! Applies queue commands.
 
 use bascule_model::fault::{Fault, Kind};
+use bascule_model::name::QueueName;
+use bascule_model::uid::Uid;
 
 use crate::codec::control as wire;
 use crate::codec::control::rows::{DeletedKind, QueueRow};
 use crate::control::command_context::{CommandAbort, CommandContext, check_quota, named_key};
 use crate::control::reply::CommandSuccess;
 use crate::control::tag;
+use crate::control::topology::Cluster;
 use crate::level::Feature;
 use crate::table_ids::Table;
 
@@ -23,7 +26,12 @@ pub(super) fn create(ctx: &mut CommandContext<'_, '_>, queue: &wire::Queue) -> R
     check_quota("queues per account", ctx.counts().queues, max)?;
     let uid = ctx.new_uid()?;
     ctx.counts().queues += 1;
+    let has_groups = queue.name.ends_with(QueueName::FIFO_SUFFIX) && ctx.has(Feature::FifoGroups);
+    let cluster = has_groups.then(|| Cluster::from_row(&ctx.meta)).flatten();
+    let groups = cluster.iter().flat_map(|it| it.groups_of_new_fifo_queue(Uid(uid), queue.deduplicates_per_group));
+    let fifo_groups = groups.map(|group| group.0).collect();
     ctx.put(QueueRow {
+        fifo_groups,
         uid,
         account: ctx.account,
         queue: Some(queue.clone()),

@@ -31,7 +31,9 @@ levels! {
         policy: ConnectionLogins,
     };
     struct DestinationRow: Base { uid, account, destination, connection_uid, created_ms, changed_ms, changed_at };
-    struct QueueRow: Base { uid, account, queue, created_ms, changed_at, policy, changed_ms: QueueAttributes };
+    struct QueueRow: Base {
+        uid, account, queue, created_ms, changed_at, policy, changed_ms: QueueAttributes, fifo_groups: FifoGroups,
+    };
     enum DeletedKind: Base { Unspecified, Bus, Queue, Archive: Archives };
     struct DeletedRow: Base { uid, kind as DeletedKind, account, name, waiting, deleted_ms };
     struct DataKeyRow: Base {

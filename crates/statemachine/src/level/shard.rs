@@ -113,11 +113,11 @@ levels! {
     struct SendMessages: DirectSends { queue, messages };
     struct NewMessage: DirectSends {
         id, frame, delay_s, replaces: MoveTasks,
-        fifo: Ordering, token: Ordering,
+        fifo: Ordering, token: Ordering, only_checks: FifoGroups,
     } and message_level;
     struct Redeliver: Redrive {
         sequence, target, event, skip, is_copy: TargetControls, is_release: EventValidation,
-        queue: DeadLetterQueueRedrive,
+        queue: DeadLetterQueueRedrive, is_check: Growth,
     };
     struct Measure: QueueSettings { queue };
     struct SizeRow: QueueSettings { messages, bytes, whole, sequence, target };
@@ -129,7 +129,9 @@ levels! {
         event_id, content, until_ms,
         sequence: Ordering, receipts: Ordering, hidden_until_ms: Ordering,
     };
-    struct AppendTransfer: Regions { lane, floor, rewind, events, sequences, origin: History, guards: ForwardedTokens };
+    struct AppendTransfer: Regions {
+        lane, floor, rewind, events, sequences, origin: History, guards: ForwardedTokens, reports_floors: Growth
+    };
     struct Origin: History { kind as OriginKind, name, account, request_id };
     enum OriginKind: History {
         Unspecified, Put, Schedule, Bus, Region, Audit, Alarm, Replay, Redrive, Partner: Partners,
@@ -142,7 +144,7 @@ levels! {
     enum AttemptResult: History {
         Unspecified, Delivered, Failed, Refused, Unreachable, Denied, KeyUnavailable, Undecryptable, Postponed,
     };
-    struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from };
+    struct TransferLaneRow: Regions { floor, used_hour, arrivals, scan_from, held_slots: Growth };
     struct reply::TransferResults: Regions { results as reply::TransferResultCode };
     enum reply::TransferResultCode: Regions {
         Unspecified, Stored, Repeated, BelowFloor, NoRoom: EventValidation,
@@ -156,7 +158,7 @@ levels! {
     struct KeyHead: Ordering { event_id, reference, followers, other_target: DestinationOrder };
     struct KeyHeads: Ordering { heads, next };
     struct FifoMessage: Ordering { group, control_index, received_ms };
-    struct FifoReceive: Ordering { heads_only, attempt };
+    struct FifoReceive: Ordering { heads_only, attempt, only_repeats: FifoGroups };
     struct Guards: Ordering { events, attempt };
     struct EventGuard: Ordering { position, token, skip: Growth };
     struct StoreResults: Ordering { results };
@@ -170,6 +172,7 @@ levels! {
     struct slots::KeyPins: Growth { pins };
     struct slots::KeyPin: Growth { slot, key, targets };
     struct slots::LeavingSlotRow: Growth { is_closed, tokens_until_ms };
+    struct slots::HeldSlot: Growth { slot, sequence, until_ms };
     struct slots::PinRow: Growth { targets };
 }
 

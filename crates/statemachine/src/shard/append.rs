@@ -128,8 +128,12 @@ pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliv
         match messages::get(ctx, (queue, sequence, target))? {
             None => return Ok(Reply::Appended(Vec::new())),
             Some(message) if message.row.due_ms > ctx.meta.time_ms => return Ok(Reply::Appended(vec![Sequence(0)])),
+            Some(_) if redeliver.is_check => return Ok(Reply::Noted),
             Some(message) => queue::remove(ctx, &message)?,
         }
+    } else if redeliver.is_check {
+        let exists = ctx.contains(&rows::dead_letter(event.bus, sequence, target))?;
+        return Ok(if exists { Reply::Noted } else { Reply::Appended(Vec::new()) });
     } else if !redeliver.is_copy && !take_dead_letter(ctx, event.bus, rows::dead_letter(event.bus, sequence, target))? {
         return Ok(Reply::Appended(Vec::new()));
     }

@@ -3,8 +3,8 @@
 //! The messages have the same rows as those of other queues, so counts, purges and expiry need no second way. Each
 //! group is also a chain, and a receive looks only at the index of their heads.
 //!
-//! All FIFO queues of an account share a shard group. A message then moves to its dead-letter queue and back in one
-//! step each, and keeps its order. The price is one group's throughput for all these queues.
+//! A dead letter stays in the shard group of its source queue, whichever groups the dead-letter queue has. So it moves
+//! there and back in one step each, and keeps its order.
 
 use bascule_model::uid::Uid;
 
@@ -102,12 +102,14 @@ pub(super) fn receive(
     due_ms: u64,
 ) -> Result<Reply, Error> {
     let earlier = match fifo.attempt.as_ref().map(|attempt| token::look_up(ctx, attempt)).transpose()? {
+        Some(Lookup::Full) if fifo.only_repeats => None,
         Some(Lookup::Full) => return Ok(Reply::TokensFull),
         Some(Lookup::Known(row)) => Some(row),
         Some(Lookup::New) | None => None,
     };
     let received = match earlier.as_ref().map(|row| repeat(ctx, row, due_ms)).transpose()?.flatten() {
         Some(received) => received,
+        None if fifo.only_repeats => Vec::new(),
         None => take(ctx, (receive, fifo), redrive, due_ms)?,
     };
     if let Some(attempt) = fifo.attempt.as_ref().filter(|_| !received.is_empty()) {

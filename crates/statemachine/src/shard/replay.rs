@@ -49,15 +49,24 @@ pub(super) fn control(ctx: &mut ShardApplyContext<'_, '_>, control: ControlRepla
     Ok(Reply::Replay(Box::new(row.progress)))
 }
 
+/// Returns whether a step would be applied: the replay runs, the step is its next, and the dead letters still exist.
+///
+/// # Errors
+/// Fails if a row is unreadable or corrupt.
+// INVARIANT SH-15: each step of a replay is applied at most once, in order, and never while the replay is stopped.
+pub fn is_current(read: &dyn Read, step: &AdvanceReplay) -> Result<bool, Error> {
+    let row = get(read, Uid(step.replay))?.unwrap_or_default();
+    let mut current = row.control.millievents_per_second > 0 && step.progress.step == row.progress.step + 1;
+    for letter in step.events.iter().filter_map(dead_letter_key) {
+        current = current && rows::fetch::<DeadLetterRow>(read, &letter)?.is_some();
+    }
+    Ok(current)
+}
+
 /// Replies with the sequence numbers. A step that is out of date changes nothing and gets the stored progress.
 pub(super) fn advance(ctx: &mut ShardApplyContext<'_, '_>, step: &AdvanceReplay) -> Result<Reply, Error> {
     let row: GroupReplay = ctx.fetch(&key(step.replay))?.unwrap_or_default();
-    // INVARIANT SH-15: each step of a replay is applied at most once, in order, and never while the replay is stopped.
-    let mut current = row.control.millievents_per_second > 0 && step.progress.step == row.progress.step + 1;
-    for letter in step.events.iter().filter_map(dead_letter_key) {
-        current = current && ctx.fetch::<DeadLetterRow>(&letter)?.is_some();
-    }
-    if !current {
+    if !is_current(ctx.rows(), step)? {
         return Ok(Reply::Replay(Box::new(row.progress)));
     }
     let first = Sequence(ctx.meta.next_sequence);

@@ -31,6 +31,10 @@ pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> 
             results.push(result);
             continue;
         }
+        if message.only_checks {
+            results.push(token::refused(StoreCode::Moved));
+            continue;
+        }
         if let Some(receipt) = message.replaces
             && !queue::take(ctx, receipt)?
         {

@@ -12,14 +12,14 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 
 use super::leaving_slots::{has_waiting_event, slot_key};
-use super::{Error, event_rows, read, rows};
+use super::{Error, event_rows, read, rows, transfer};
 use crate::codec;
 use crate::codec::control::layout::FinishSlots;
 use crate::codec::shard::slots::{KeyPin, KeyPins, LeavingSlotRow, MoveStep, PinRow, Slots};
 use crate::codec::shard::{ChainRow, SEQUENCE_COUNTER};
 use crate::control::topology::Cluster;
 use crate::key::{Key, Range};
-use crate::limits::{MOVE_PINS_LIMIT_ROWS, TOKEN_LIMIT_MS};
+use crate::limits::{MOVE_LANES_PAUSE_MS, MOVE_PINS_LIMIT_ROWS, TOKEN_LIMIT_MS};
 use crate::ports::tables::Read;
 use crate::table_ids::Table;
 
@@ -49,6 +49,7 @@ pub struct SlotMover {
     scanned: Vec<u32>,
     /// The owner and the first half of the key at which that scan of the chains continues.
     cursor: Option<(u64, u64)>,
+    lanes: LaneScan,
 }
 
 impl SlotMover {
@@ -84,7 +85,7 @@ impl SlotMover {
             return own(MoveStep::Prepare(Slots { slots: new, tokens_until_ms: 0 }));
         }
         if prepared.is_empty() {
-            return finish((group, read), &closed, now);
+            return finish((group, read), &closed, &mut self.lanes, now);
         }
         if self.scanned != prepared {
             (self.scanned, self.cursor) = (prepared.clone(), Some((0, 0)));
@@ -132,10 +133,11 @@ fn mac_in(key: &Key) -> Result<Bytes, Error> {
     Ok([rows::number(key, 1)?, rows::number(key, 2)?].map(u64::to_be_bytes).concat().into())
 }
 
-/// Removes the pins that are no longer needed, and then finishes the slots that have neither pins nor tokens.
+/// Removes the pins that are no longer needed, and then finishes the slots that have no pins and expect no repeats.
 fn finish(
     (group, read): (GroupId, &dyn Read),
     closed: &[(u32, LeavingSlotRow)],
+    lanes: &mut LaneScan,
     now: Millis,
 ) -> Result<Option<MoveAction>, Error> {
     let (mut pins, mut slots) = (Vec::new(), Vec::new());
@@ -155,11 +157,51 @@ fn finish(
             break;
         }
     }
-    Ok(match (pins.is_empty(), slots.is_empty()) {
-        (false, _) => Some(MoveAction::Propose(group, MoveStep::Unpin(KeyPins { pins }))),
-        (true, false) => Some(MoveAction::Finish(FinishSlots { group: group.0, slots })),
-        (true, true) => None,
-    })
+    if !pins.is_empty() {
+        return Ok(Some(MoveAction::Propose(group, MoveStep::Unpin(KeyPins { pins }))));
+    }
+    lanes.finish_unheld((group, read), &slots, now)
+}
+
+/// A search, one page at a time, for the slots that no lane of another region holds.
+#[derive(Debug, Clone, Default)]
+struct LaneScan {
+    /// The slots that were ready when the scan began, and that no lane has held so far. A ready slot takes no events,
+    /// so a lane that was read cannot begin to hold it.
+    unheld: Vec<u32>,
+    /// Where the running scan continues.
+    cursor: Option<u64>,
+    /// No scan begins before this time.
+    paused_until_ms: u64,
+}
+
+impl LaneScan {
+    /// Takes the ascending slots that have neither pins nor tokens.
+    fn finish_unheld(
+        &mut self,
+        (group, read): (GroupId, &dyn Read),
+        ready: &[u32],
+        now: Millis,
+    ) -> Result<Option<MoveAction>, Error> {
+        if self.cursor.is_none() {
+            if ready.is_empty() || now.0 < self.paused_until_ms {
+                return Ok(None);
+            }
+            self.unheld = ready.to_vec();
+        }
+        let (held, next) = transfer::held_slots(read, self.cursor.unwrap_or(0), now.0)?;
+        if self.unheld.iter().any(|slot| held.contains(slot)) {
+            self.paused_until_ms = now.0.saturating_add(MOVE_LANES_PAUSE_MS);
+        }
+        // A slot that was released during the scan waits for late copies, so it is no longer ready.
+        self.unheld.retain(|slot| !held.contains(slot) && ready.binary_search(slot).is_ok());
+        self.cursor = next.filter(|_| !self.unheld.is_empty());
+        if self.cursor.is_some() {
+            return Ok(Some(MoveAction::Continue));
+        }
+        let slots = std::mem::take(&mut self.unheld);
+        Ok((!slots.is_empty()).then_some(MoveAction::Finish(FinishSlots { group: group.0, slots })))
+    }
 }
 
 /// Tokens from before an upgrade name no slot, so while any can be left, a move waits for the last of all tokens.

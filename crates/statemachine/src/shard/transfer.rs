@@ -6,16 +6,24 @@
 //!
 //! All transfers of a lane go to one shard group, which refuses events below the floor. A sender that was restored from
 //! a backup lowers the floor again.
+//!
+//! Only the group that stored an event recognizes its repeat. So the event's slot stays until the floor has passed it.
+//! A sender also reports its floor without events, or an idle lane would keep its last slots.
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
+use crate::codec;
+use crate::codec::shard::slots::HeldSlot;
 use crate::codec::shard::{AppendTransfer, Event, StoreCode, Token, TransferLaneRow};
 use crate::key::Range;
 use crate::limits::{
-    TRANSFER_GROUP_LIMIT_ROWS, TRANSFER_LANE_KEPT_MS, TRANSFER_LANE_LIMIT_ROWS, TRANSFER_REPEAT_MS,
-    TRANSFER_SWEEP_LIMIT_ROWS,
+    MOVE_LANES_LIMIT_ROWS, TRANSFER_GROUP_LIMIT_ROWS, TRANSFER_LANE_KEPT_MS, TRANSFER_LANE_LIMIT_ROWS,
+    TRANSFER_REPEAT_MS, TRANSFER_SWEEP_LIMIT_ROWS, TRANSFER_UNREPORTED_HOLD_MS,
 };
+use crate::ports::tables::Read;
 use crate::shard::apply_context::ShardApplyContext;
 use crate::shard::reply::{Reply, ShardRejection, TransferResult};
 use crate::shard::{Error, append, guarded, leaving_slots, quarantine, rows};
@@ -53,19 +61,24 @@ pub(super) fn append(
     let Ok(id) = <[u8; 16]>::try_from(&transfer.lane[..]) else {
         return Ok(Reply::Refused(ShardRejection::Incomplete));
     };
+    if transfer.reports_floors && transfer.events.is_empty() {
+        return apply_report(ctx, rows::halves(id), transfer.floor);
+    }
+    let hold_ms = if transfer.reports_floors { TRANSFER_LANE_KEPT_MS } else { TRANSFER_UNREPORTED_HOLD_MS };
     let mut lane = open(ctx, rows::halves(id))?;
     // A transfer never moves the floor past its own events, so none of them is refused after a rewind.
     let numbered = transfer.sequences.iter().copied().filter(|sequence| *sequence != 0);
     let offered = numbered.fold(transfer.floor, u64::min);
     let floor = if transfer.rewind { offered } else { offered.max(lane.row.floor) };
     lane.row.floor = floor;
+    release_slots(ctx, &mut lane.row.held_slots, floor)?;
 
     let first = ctx.meta.next_sequence;
     let mut results = Vec::with_capacity(transfer.events.len());
     let mut guards = transfer.guards.iter().peekable();
     for (position, (event, sequence)) in (0..).zip(transfer.events.iter().zip(&transfer.sequences)) {
         let token = guards.next_if(|guard| guard.position == position).and_then(|guard| guard.token.as_deref());
-        results.push(store(ctx, &mut lane, *sequence, event, token)?);
+        results.push(store(ctx, &mut lane, *sequence, event, token, hold_ms)?);
     }
     append::report_since(ctx, first);
 
@@ -84,7 +97,7 @@ fn open(ctx: &mut ShardApplyContext<'_, '_>, id: [u64; 2]) -> Result<Lane, Error
     let stored: Option<TransferLaneRow> = ctx.fetch(&rows::transfer_lane(id))?;
     match stored {
         Some(row) if row.used_hour == used_hour => return Ok(Lane { id, row }),
-        Some(row) => ctx.delete(rows::transfer_lane_age(row.used_hour, id)),
+        Some(ref row) => ctx.delete(rows::transfer_lane_age(row.used_hour, id)),
         None => ctx.meta.transfer_rows += 1,
     }
     ctx.mark(rows::transfer_lane_age(used_hour, id));
@@ -100,6 +113,7 @@ fn store(
     sequence: u64,
     event: &Event,
     token: Option<&Token>,
+    hold_ms: u64,
 ) -> Result<TransferResult, Error> {
     // This can create the bus's count row, which older builds also do for an event that they do not store.
     quarantine::lacks_room(ctx, event)?;
@@ -123,13 +137,62 @@ fn store(
         StoreCode::Unspecified | StoreCode::PredecessorFailed | StoreCode::AttemptClosed => return Err(inconsistent()),
     };
     if let Some(key) = key {
-        leaving_slots::expect_repeats(ctx, leaving_slots::slot_of(event, token), TRANSFER_REPEAT_MS)?;
+        if let Some(slot) = leaving_slots::slot_of(event, token) {
+            let until_ms = ctx.meta.time_ms.saturating_add(hold_ms);
+            hold_slot(&mut lane.row.held_slots, HeldSlot { slot, sequence, until_ms });
+        }
         ctx.mark(key);
         lane.row.arrivals += 1;
         lane.row.scan_from = lane.row.scan_from.min(sequence);
         ctx.meta.transfer_rows += 1;
     }
     Ok(result)
+}
+
+fn hold_slot(held: &mut Vec<HeldSlot>, new: HeldSlot) {
+    match held.binary_search_by_key(&new.slot, |it| it.slot) {
+        Ok(at) => {
+            let old = held[at];
+            held[at] =
+                HeldSlot { sequence: old.sequence.max(new.sequence), until_ms: old.until_ms.max(new.until_ms), ..new };
+        }
+        Err(at) => held.insert(at, new),
+    }
+}
+
+/// Applies a floor that came without events. It reaches every key group, so it must not create a row. The lane keeps
+/// its arrivals, which still recognize the repeats of a restored sender.
+fn apply_report(ctx: &mut ShardApplyContext<'_, '_>, id: [u64; 2], floor: u64) -> Result<Reply, Error> {
+    if let Some(mut row) = ctx.fetch::<TransferLaneRow>(&rows::transfer_lane(id))? {
+        let held = row.held_slots.len();
+        release_slots(ctx, &mut row.held_slots, floor)?;
+        if row.held_slots.len() < held {
+            ctx.put(rows::transfer_lane(id), &row);
+        }
+    }
+    Ok(Reply::Transferred(Vec::new()))
+}
+
+/// Releases the slots whose events the floor has passed. They stay a little longer, for copies that are under way.
+fn release_slots(ctx: &mut ShardApplyContext<'_, '_>, slots: &mut Vec<HeldSlot>, floor: u64) -> Result<(), Error> {
+    let now_ms = ctx.meta.time_ms;
+    slots.retain(|held| held.until_ms > now_ms);
+    let mut passed = slots.extract_if(.., |held| held.sequence < floor);
+    passed.try_for_each(|held| leaving_slots::expect_repeats(ctx, Some(held.slot), TRANSFER_REPEAT_MS))
+}
+
+/// Reads one page of lanes, from the id whose first half is `from`. Returns the slots that they hold, and where the
+/// next page begins.
+pub(super) fn held_slots(read: &dyn Read, from: u64, now_ms: u64) -> Result<(BTreeSet<u32>, Option<u64>), Error> {
+    let range = Range { from: Some(from), ..Range::all(Table::TransferLanes, []) };
+    let found = read.scan(&range, MOVE_LANES_LIMIT_ROWS)?;
+    let next = found.get(MOVE_LANES_LIMIT_ROWS - 1).map(|(key, _)| rows::number(key, 0)).transpose()?;
+    let mut slots = BTreeSet::new();
+    for (_, row) in found {
+        let row: TransferLaneRow = codec::decode(&row)?;
+        slots.extend(row.held_slots.iter().filter(|held| held.until_ms > now_ms).map(|held| held.slot));
+    }
+    Ok((slots, next))
 }
 
 /// Deletes up to `limit_rows` of a lane's oldest arrivals, only those `below` a sequence number if one is given.

@@ -148,6 +148,14 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             "Check that those events have a different value at the bus's token path, or none.",
         )],
     ),
+    (
+        Feature::FifoGroups,
+        &[behavior(
+            affected::cluster,
+            "New FIFO queues are spread over the shard groups. Existing ones stay in their account's group.",
+            NOTHING_TO_DO,
+        )],
+    ),
     (Feature::Growth, ON_REQUEST),
     (Feature::KafkaLogins, ON_REQUEST),
     (

@@ -223,12 +223,25 @@ impl Worker {
         self.commit(before, Step { events: Vec::new(), progress }).await
     }
 
+    /// Whether the group would apply the step now. Only with the lease are this node's rows the latest.
+    fn is_current(&self, step: &AdvanceReplay) -> Result<bool, shard::Error> {
+        Ok(self.context.may_attempt(self.group, self.term) && shard::replay::is_current(&*self.rows()?, step)?)
+    }
+
     async fn commit(&mut self, before: &ReplayProgress, step: Step) -> Result<(), StepError> {
         let skipped = step.progress.counts.skipped - before.counts.skipped;
-        let (mut events, targets): (Vec<_>, Vec<_>) = step.events.into_iter().unzip();
-        self.context.put.store_moved(self.group, &mut events).await.map_err(StepError::Moved)?;
+        let (events, targets): (Vec<_>, Vec<_>) = step.events.into_iter().unzip();
         let progress = ReplayProgress { step: before.step + 1, ..step.progress };
-        let kind = Kind::AdvanceReplay(AdvanceReplay { replay: self.replay.resource.uid.0, progress, events });
+        let mut advance = AdvanceReplay { replay: self.replay.resource.uid.0, progress, events };
+        if advance.events.iter().any(|it| self.context.put.has_moved(self.group, &it.event)) {
+            // Another group cannot tell that the replay was stopped, or a dead letter removed, while the step was built.
+            if !self.is_current(&advance)? {
+                tokio::time::sleep(IDLE_PAUSE).await;
+                return Ok(());
+            }
+            self.context.put.store_moved(self.group, &mut advance.events).await.map_err(StepError::Moved)?;
+        }
+        let kind = Kind::AdvanceReplay(advance);
         let replies =
             self.context.propose.shard(self.group, Some(self.term), vec![Command { kind: Some(kind) }]).await?;
         let [Reply::Appended(sequences)] = replies.as_slice() else {

@@ -1,11 +1,13 @@
-//! Validates what only FIFO queues and their messages have.
+//! Validates what only FIFO queues and their messages have, and says where those messages are.
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::SendMessageEntry;
 use bascule_ingress::errors;
 use bascule_model::name::QueueName;
 use bascule_model::order::{check_key, content_id};
-use bascule_view::Queue;
+use bascule_model::uid::{GroupId, Uid};
+use bascule_view::group_selector::fifo_groups;
+use bascule_view::{Queue, View};
 
 /// The words of SQS for a setting that is off, and for one that is on.
 pub(super) const SCOPES: [&str; 2] = ["queue", "messageGroup"];
@@ -74,5 +76,17 @@ pub(super) fn deduplication_id(entry: &SendMessageEntry, queue: &Queue) -> Resul
         "" if queue.deduplicates_content => Ok(content_id(entry.body.as_bytes())),
         "" => Err(errors::field(field, "give one, or turn on the queue's ContentBasedDeduplication", "")),
         _ => check_key(given).map(|()| given.clone()).map_err(|why| errors::field(field, why, "")),
+    }
+}
+
+/// Returns the shard groups in which a queue can have messages.
+pub(super) fn possible_groups(view: &View, queue: Uid) -> Vec<GroupId> {
+    let has_sources = |queue: &Queue| {
+        let mut policies = view.queues(queue.account).filter_map(|source| source.settings.redrive.as_ref());
+        policies.any(|policy| policy.to.resource() == queue.settings.name.as_str())
+    };
+    match view.queue_by_uid(queue) {
+        Some(queue) if queue.is_fifo() && !has_sources(queue) => fifo_groups(view, queue),
+        _ => view.cluster.iter().flat_map(|cluster| cluster.groups.iter().copied()).collect(),
     }
 }

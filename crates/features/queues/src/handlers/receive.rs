@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::future::try_join_all;
+
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -22,15 +24,15 @@ use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::move_tasks::message_key;
 use bascule_routing::payload_crypto::FrameBinding;
-use bascule_routing::put::home_group;
 use bascule_routing::put::runs::RunFacts;
 use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement, public_sequence};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::LeasedMessage;
 use bascule_statemachine::shard::stored::{BodyKind, REDRIVE_SOURCE};
 use bascule_view::View;
+use bascule_view::group_selector::fifo_groups;
 
-use super::{at_most, receipts, redrive, send_message};
+use super::{at_most, fifo, receipts, redrive, send_message};
 use crate::Handlers;
 use crate::limits::{
     RECEIVE_LIMIT_BYTES, RECEIVE_MAJORITY_LIMIT_MS, RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS,
@@ -79,7 +81,7 @@ impl Handlers {
         let fifo = queue.is_fifo().then(|| {
             let attempt =
                 attempt.map(|id| self.services.put.receive_token(&view, &queue, (permit.caller_account(), &id)));
-            Box::new(FifoReceive { heads_only: false, attempt })
+            Box::new(FifoReceive { attempt, ..FifoReceive::default() })
         });
         let asked = Receive { queue: uid.0, limit, visibility_ms, redrive: None, fifo, wait_ms: 0 };
         let mut messages = self.receive_now(&permit, &view, &asked).await?;
@@ -122,16 +124,22 @@ impl Handlers {
         check_key(view, queue)?;
         let (mut messages, mut failure) = (Vec::new(), None);
         let mut bytes = 0;
-        // The messages of an earlier attempt are hidden, so no group would report them.
-        let groups = match asked.fifo.as_ref().and_then(|fifo| fifo.attempt.as_ref()) {
-            Some(_) => Vec::from_iter(view.queue_by_uid(queue).and_then(|queue| home_group(view, queue))),
-            None => self.state.group_turns.order(queue, self.services.leaders.groups_with_messages(queue).await),
+        let is_attempt = asked.fifo.as_ref().is_some_and(|fifo| fifo.attempt.is_some());
+        let groups = if is_attempt && !view.has(Feature::FifoGroups) {
+            // The messages of an earlier attempt are hidden, so their group would not report them.
+            view.queue_by_uid(queue).map(|queue| fifo_groups(view, queue)).unwrap_or_default()
+        } else if is_attempt && let Some((group, again)) = self.repeat_attempt(view, asked).await? {
+            let (messages, refusal) = self.decrypt_messages(permit, view, group, again).await;
+            return refusal.filter(|_| messages.is_empty()).map_or(Ok(messages), Err);
+        } else {
+            self.state.group_turns.order(queue, self.services.leaders.groups_with_messages(queue).await)
         };
         let redrive = if groups.is_empty() { None } else { redrive(&self.services, view, queue) };
         for group in groups {
             let left = limit - u32::try_from(messages.len()).unwrap_or(limit).min(limit);
             // Each group applies its own byte limit, so query another only while the response is still small.
-            if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 {
+            // One group answers the repeat of an attempt.
+            if left == 0 || bytes > RECEIVE_LIMIT_BYTES / 3 || (is_attempt && left < limit) {
                 break;
             }
             let command = Receive { limit: left, redrive: redrive.clone(), ..asked.clone() };
@@ -153,6 +161,29 @@ impl Handlers {
         Ok(messages)
     }
 
+    /// Returns the messages that an earlier receive with the same attempt id got, if they are unchanged.
+    async fn repeat_attempt(
+        &self,
+        view: &View,
+        asked: &Receive,
+    ) -> Result<Option<(GroupId, Vec<LeasedMessage>)>, Refusal> {
+        let (leaders, queue) = (&self.services.leaders, Uid(asked.queue));
+        let fifo = asked.fifo.clone().map(|fifo| Box::new(FifoReceive { only_repeats: true, ..*fifo }));
+        let (repeat, unreachable) = (Receive { fifo, ..asked.clone() }, leaders.unreachable_groups());
+        let groups = fifo::possible_groups(view, queue).into_iter().filter(|group| !unreachable.contains(group));
+        let repeats = groups.map(|group| {
+            let repeat = repeat.clone();
+            async move {
+                // This question saves a replicated write.
+                let depth = leaders.depth(group, queue).await?;
+                let may_have_them = depth.in_flight > 0 || depth.more;
+                Ok((group, if may_have_them { leaders.receive(group, repeat).await? } else { Vec::new() }))
+            }
+        });
+        let answers: Vec<_> = try_join_all(repeats).await.map_err(|error| errors::query_error(&error))?;
+        Ok(answers.into_iter().find(|(_, messages)| !messages.is_empty()))
+    }
+
     async fn reach_lost(&self, queue: Uid) -> Refusal {
         loop {
             tokio::time::sleep(Duration::from_millis(SUBSCRIBE_CHECK_INTERVAL_MS)).await;
@@ -170,8 +201,8 @@ impl Handlers {
             return Ok(());
         }
         let view = self.services.view_store.current();
-        let home = view.queue_by_uid(queue).and_then(|queue| home_group(&view, queue));
-        groups.retain(|group| home.is_none_or(|home| home == *group));
+        let possible = fifo::possible_groups(&view, queue);
+        groups.retain(|group| possible.contains(group));
         let Some(first) = groups.first() else { return Ok(()) };
         let message = format!(
             "this node found no message, but cannot reach the leader of {} of the shard groups, such as {first}, which \

@@ -370,7 +370,7 @@ impl Subscription {
         let redrive = handlers::redrive(&self.service.services, view, self.queue);
         // Clients buffer messages and handle them side by side, so they get one of each group at a time.
         let is_fifo = view.queue_by_uid(self.queue).is_some_and(|queue| queue.is_fifo());
-        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
+        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, ..FifoReceive::default() }));
         Receive { queue: self.queue.0, limit, visibility_ms: self.visibility_ms, redrive, fifo, wait_ms: 0 }
     }
 

@@ -1,7 +1,8 @@
 //! Moves one second's share of a task's messages.
 //!
 //! A message is received without being hidden, and encrypted for its destination. One command then stores the new
-//! message and deletes the old one in the same shard group, unless a consumer has received it since.
+//! message and deletes the old one in the same shard group, unless a consumer has received it since. Only a message for
+//! a FIFO queue that is not its source may have to change groups, which takes three commands.
 
 use futures_util::future::join_all;
 
@@ -14,6 +15,7 @@ use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::move_tasks::{RATE_LIMIT_PER_SECOND, message_key};
 use bascule_routing::payload_crypto::FrameBinding;
+use bascule_routing::put::fifo_group;
 use bascule_routing::queue_space::SizeSources;
 use bascule_statemachine::codec::control::move_tasks::{MoveState, MoveTask};
 use bascule_statemachine::codec::frame::counted_bytes;
@@ -21,11 +23,14 @@ use bascule_statemachine::codec::payload::{MessageAttribute, Payload};
 use bascule_statemachine::codec::shard::{Command, FifoReceive, Kind, NewMessage, Receive, SendMessages, Settlement};
 use bascule_statemachine::limits::SMALL_RECEIVE_LIMIT_ROWS;
 use bascule_statemachine::ports::query::{LeaderQueries, QueueSize};
-use bascule_statemachine::shard::reply::{LeasedMessage, Reply};
+use bascule_statemachine::shard::reply::{LeasedMessage, Reply, SettleResult};
 use bascule_statemachine::shard::stored::{BodyKind, REDRIVE_SOURCE, StoredMessage};
 use bascule_view::{Queue, View};
 
 use super::{ROUND_MS, finish};
+
+/// Enough for a send that waits for an election.
+const HIDDEN_WHILE_MOVING_MS: u64 = 30_000;
 
 // The first two codes are those of SQS.
 const NO_SOURCE: &str = "CouldNotDetermineMessageSource: some messages did not come from a queue that uses this \
@@ -96,7 +101,7 @@ impl Round<'_> {
     async fn batch(&self, task: &mut MoveTask, group: GroupId, limit: u32, left: &mut u64) -> Result<usize, String> {
         // The messages move side by side, so a FIFO queue gives one of each group.
         let is_fifo = self.view.queue_by_uid(self.source).is_some_and(|queue| queue.is_fifo());
-        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, attempt: None }));
+        let fifo = is_fifo.then(|| Box::new(FifoReceive { heads_only: true, ..FifoReceive::default() }));
         let received =
             self.leaders.receive(group, Receive { queue: self.source.0, limit, fifo, ..Receive::default() }).await;
         let received = received.map_err(|error| error.to_string())?;
@@ -163,6 +168,9 @@ impl Round<'_> {
         } else {
             None
         };
+        if fifo_group(self.view, queue, &message).is_some_and(|destination| destination != group) {
+            return self.move_out_of(group, received, (permit, queue), message).await;
+        }
         let messages = vec![NewMessage { replaces: Some(received.receipt), token: None, ..message }];
         let command =
             Command { kind: Some(Kind::SendMessages(SendMessages { queue: permit.destination().0, messages })) };
@@ -170,6 +178,32 @@ impl Round<'_> {
             [Reply::Appended(sequences)] => Ok(!sequences.is_empty()),
             [Reply::NoQueue] => Err(Obstacle::Skip(NO_DESTINATION)),
             _ => Err(wait(format!("{group} did not store a message"))),
+        }
+    }
+
+    /// Hides the old message from consumers, sends the new one, and deletes the old one. After a failure in between, the
+    /// old one is sent again, and its token drops the repeat.
+    async fn move_out_of(
+        &self,
+        group: GroupId,
+        old: &LeasedMessage,
+        (permit, queue): (Permit, &Queue),
+        new: NewMessage,
+    ) -> Result<bool, Obstacle> {
+        let settle = |visible_in_ms| {
+            let settlement = Settlement { receipt: Some(old.receipt), visible_in_ms, ..Settlement::default() };
+            self.leaders.settle(group, vec![settlement])
+        };
+        if settle(Some(HIDDEN_WHILE_MOVING_MS)).await.map_err(wait)? != [SettleResult::Moved] {
+            return Ok(false);
+        }
+        let put = &self.context.put;
+        let token = put.move_token(self.view, queue, (old.receipt, old.message.event_id().unwrap_or_default()), &new);
+        let sent = put.deliver(permit, NewMessage { token: Some(Box::new(token)), ..new }).await.map_err(wait)?;
+        sent.ok_or(Obstacle::Skip(NO_DESTINATION))?.into_iter().try_for_each(|it| it.map(drop).map_err(wait))?;
+        match settle(None).await.map_err(wait)?.as_slice() {
+            [SettleResult::Deleted | SettleResult::Gone] => Ok(true),
+            _ => Err(wait(format!("{group} did not delete a moved message"))),
         }
     }
 

@@ -4,9 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use bascule_authz::target_authz::{DeliveryPermission, ForwardingRule, forwarding_rule};
 use bascule_model::ambient::PortFuture;
 use bascule_model::uid::{GroupId, Sequence, Uid};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::tables::Read;
 use bascule_statemachine::shard::{self, read};
 use bascule_targets::batcher::{Answer, BatchSink};
@@ -18,6 +21,7 @@ use bascule_view::View;
 use bascule_view::regions::{Link, Side};
 
 use crate::client::LinkError;
+use crate::forwarder::floors::FloorReports;
 use crate::forwarder::{ForwarderPorts, outcomes};
 use crate::limits::{PROTOCOL, TRANSFER_SHORTEST_MS, TRANSFER_SLOWEST_BYTES_PER_MS, VIEW_LIMIT_MS};
 use crate::wire::{EventResult, RefusalCode, Sender, TransferEvent, TransferRequest, TransferResponse};
@@ -47,10 +51,11 @@ pub(super) struct LaneSink {
     /// so later calls must remember it.
     rewinds: AtomicBool,
     failures: AtomicU64,
+    reports: Mutex<FloorReports>,
 }
 
 impl LaneSink {
-    pub(super) const fn new(ports: Arc<ForwarderPorts>, target: Uid, group: GroupId) -> Self {
+    pub(super) fn new(ports: Arc<ForwarderPorts>, target: Uid, group: GroupId) -> Self {
         Self {
             ports,
             target,
@@ -58,6 +63,7 @@ impl LaneSink {
             floor: AtomicU64::new(0),
             rewinds: AtomicBool::new(false),
             failures: AtomicU64::new(0),
+            reports: Mutex::default(),
         }
     }
 
@@ -66,7 +72,26 @@ impl LaneSink {
         self.failures.load(Ordering::Acquire)
     }
 
+    /// Sends the floor without events, if the receiver can release a slot with it.
+    pub(super) async fn report_floor(&self, term: u64) -> Result<(), AttemptOutcome> {
+        let (floor, next_sequence) = (self.floor()?, self.next_sequence()?);
+        self.reports.lock().leading(term, self.ports.clock.boot().0, next_sequence);
+        if !self.reports.lock().is_due(floor) {
+            return Ok(());
+        }
+        outcomes::of_events(&Box::pin(self.transfer(&[], floor, false)).await?, 0)?;
+        self.reports.lock().confirmed(floor);
+        Ok(())
+    }
+
+    fn next_sequence(&self) -> Result<u64, AttemptOutcome> {
+        let rows = self.ports.tables.view(self.group).map_err(AttemptOutcome::internal)?;
+        Ok(read::meta(&*rows).map_err(AttemptOutcome::internal)?.next_sequence)
+    }
+
     async fn forward(&self, batch: &[Outgoing]) -> Result<Vec<AttemptOutcome>, AttemptOutcome> {
+        let highest = batch.iter().map(|outgoing| outgoing.event.sequence).max().unwrap_or(0);
+        self.reports.lock().sending(highest);
         let (floor, mut rewinds) = (self.floor()?, self.rewinds.load(Ordering::Acquire));
         let mut response = self.transfer(batch, floor, rewinds).await?;
         let is_below = |(outgoing, result): (&Outgoing, &EventResult)| {
@@ -101,7 +126,7 @@ impl LaneSink {
         Ok(floor)
     }
 
-    /// Makes one call. Without events, it is a health check.
+    /// Makes one call. Without events, it is a health check, which reports a floor above zero.
     async fn transfer(&self, batch: &[Outgoing], floor: u64, rewind: bool) -> Result<TransferResponse, AttemptOutcome> {
         let ForwarderPorts { client, audit, contacts, .. } = &*self.ports;
         let view = self.fresh_view()?;
@@ -165,6 +190,7 @@ impl LaneSink {
             bus_arn: lane.target.arn.canonical().to_string(),
             sender: Some(Sender { account, role_arn, organization_id: organization, organization_path, rule_arn }),
             lane: [self.target.0, u64::from(self.group.0)].map(u64::to_be_bytes).concat().into(),
+            reports_floors: view.has(Feature::Growth),
             ..TransferRequest::default()
         };
         Ok((Arc::clone(link), request))

@@ -87,6 +87,43 @@ async fn appends_of_many_groups_keep_their_order_on_one_connection() {
 }
 
 #[tokio::test]
+async fn groups_get_further_connections_only_with_many_threads() {
+    struct Threads(usize);
+
+    impl Spawn for Threads {
+        fn spawn(&self, kind: TaskKind, work: PortFuture<'static, ()>) {
+            Tasks.spawn(kind, work);
+        }
+        fn block(&self, kind: TaskKind, work: Box<dyn FnOnce() + Send>) {
+            Tasks.block(kind, work);
+        }
+        fn threads(&self) -> usize {
+            self.0
+        }
+    }
+
+    for (threads, expected) in [(2, 1), (8, 4)] {
+        let world = World::new();
+        let one = world.listens(1, RecordingPeer::default()).await;
+        let two = PeerConnections::new(ConnectionPorts {
+            tls: world.tls(2),
+            directory: Arc::new(world.book.clone()),
+            spawn: Arc::new(Threads(threads)),
+            clock: time(),
+            entropy: Arc::new(TestEntropy),
+        });
+        for group in 0..13 {
+            let requests = stream::iter((0..5).map(move |index| append(group, index, 100)));
+            let answers = two.append_for_group(ONE, GroupId(group), Box::pin(requests)).await.unwrap();
+            let answers: Vec<_> = soon("all answers", answers.collect()).await;
+            assert_eq!(answers, (0..5).map(|index| Ok(matched(group, index))).collect::<Vec<_>>());
+        }
+        assert_eq!(two.link_count(), expected, "{threads} threads");
+        one.stops().await;
+    }
+}
+
+#[tokio::test]
 async fn append_stream_is_accepted_before_its_first_request() {
     let world = World::new();
     let one = world.listens(1, RecordingPeer { waits_for_request: true, ..RecordingPeer::default() }).await;

@@ -356,6 +356,9 @@ pub struct QueueRow {
     /// When its settings or policy last changed, or zero. Since feature level 2.
     #[prost(uint64, tag = "7")]
     pub changed_ms: u64,
+    /// The shard groups of a FIFO queue. If empty, it has that of its account. Since feature level 4.
+    #[prost(uint32, repeated, tag = "8")]
+    pub fifo_groups: Vec<u32>,
 }
 
 /// The type of a deleted resource.

@@ -116,6 +116,9 @@ pub struct FifoReceive {
     /// Makes a repeat return the same messages.
     #[prost(message, optional, tag = "2")]
     pub attempt: Option<Token>,
+    /// Whether it takes no other messages than those of `attempt`. Since feature level 4.
+    #[prost(bool, tag = "3")]
+    pub only_repeats: bool,
 }
 
 /// The bits of a sequence number that count events.

@@ -37,6 +37,9 @@ pub struct NewMessage {
     /// Its deduplication id. With it, each message gets its own result. Since feature level 3.
     #[prost(message, optional, boxed, tag = "6")]
     pub token: Option<Box<Token>>,
+    /// Whether the message belongs to another shard group, and only its token is looked up. Since feature level 4.
+    #[prost(bool, tag = "7")]
+    pub only_checks: bool,
 }
 
 /// Replaces a dead letter in a bus's table or a queue with a new pending event.
@@ -64,4 +67,7 @@ pub struct Redeliver {
     /// The uid of the queue that holds the dead letter, or zero for the bus's table. Since feature level 3.
     #[prost(uint64, tag = "7")]
     pub queue: u64,
+    /// Whether to change nothing, and to reply `Noted` if the dead letter could be replaced. Since feature level 4.
+    #[prost(bool, tag = "8")]
+    pub is_check: bool,
 }

@@ -75,6 +75,20 @@ pub struct LeavingSlotRow {
     pub tokens_until_ms: u64,
 }
 
+/// A slot that must stay in its group, because another region can repeat an event that the group has stored.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct HeldSlot {
+    /// Its number.
+    #[prost(uint32, tag = "1")]
+    pub slot: u32,
+    /// The sender's highest sequence number among those events.
+    #[prost(uint64, tag = "2")]
+    pub sequence: u64,
+    /// When the slot is released, even if the floor has not passed them.
+    #[prost(uint64, tag = "3")]
+    pub until_ms: u64,
+}
+
 /// Row of `PinnedKeys`.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct PinRow {

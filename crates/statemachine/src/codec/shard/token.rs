@@ -148,6 +148,6 @@ pub enum StoreCode {
     PredecessorFailed = 6,
     /// Its sender has been told that this attempt stored nothing here.
     AttemptClosed = 7,
-    /// It is new, and belongs to the destination of its slot.
+    /// It is new, and belongs to another group, such as the destination of its slot.
     Moved = 8,
 }

@@ -29,10 +29,14 @@ pub struct AppendTransfer {
     /// The client tokens of the events that have one, by rising position in `events`. Since feature level 4.
     #[prost(message, repeated, tag = "7")]
     pub guards: Vec<EventGuard>,
+    /// Whether the sender also reports its floor without events. Such a report only releases slots. Since feature
+    /// level 4.
+    #[prost(bool, tag = "8")]
+    pub reports_floors: bool,
 }
 
 /// Row of `TransferLanes`.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct TransferLaneRow {
     /// Events with a lower sequence number are not stored.
     #[prost(uint64, tag = "1")]
@@ -46,4 +50,7 @@ pub struct TransferLaneRow {
     /// None of those rows has a lower sequence number. Scans start here, so that they pass no deleted rows.
     #[prost(uint64, tag = "4")]
     pub scan_from: u64,
+    /// The slots of the events that the sender can still repeat, ascending. Since feature level 4.
+    #[prost(message, repeated, tag = "5")]
+    pub held_slots: Vec<super::slots::HeldSlot>,
 }

@@ -114,14 +114,8 @@ fn an_archive_with_its_own_key_shares_nothing() {
 #[test]
 fn receiving_and_hiding_write_no_body() {
     let mut rows = InMemory::default();
-    let sent = NewMessage {
-        id: Bytes::from_static(&[3; 16]),
-        frame: sized_frame(1, 5),
-        delay_s: 0,
-        replaces: None,
-        fifo: None,
-        token: None,
-    };
+    let sent =
+        NewMessage { id: Bytes::from_static(&[3; 16]), frame: sized_frame(1, 5), delay_s: 0, ..NewMessage::default() };
     step(&mut rows, 1, Kind::SendMessages(SendMessages { queue: 50, messages: vec![sent] }));
     step(&mut rows, 1, append([order(&[], &[50], &[])]));
     let mut overlay = Overlay::over(&rows);

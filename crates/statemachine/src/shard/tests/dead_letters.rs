@@ -87,3 +87,21 @@ fn a_dead_letter_leaves_its_queue_once_and_not_while_a_consumer_holds_it() {
         assert_eq!(read::event(&rows, Sequence(2)).unwrap().is_some(), left == 0);
     }
 }
+
+#[test]
+fn a_check_says_whether_a_dead_letter_could_be_replaced_and_keeps_it() {
+    for queue in [0, QUEUE] {
+        let mut rows = with_events(1);
+        run(&mut rows, 1, [letter(1, queue, false)]);
+        let redeliver = Redeliver { sequence: 1, target: TARGET, queue, event: Some(event()), ..Redeliver::default() };
+        let check = Kind::Redeliver(Redeliver { is_check: true, ..redeliver.clone() });
+        assert_eq!(check.needs_level(), 4);
+        assert_eq!(run(&mut rows, 1, [check.clone()]), Reply::Noted);
+        if queue != 0 {
+            let receive = Kind::Receive(Receive { queue, limit: 1, visibility_ms: 10, ..Receive::default() });
+            assert_eq!(run(&mut rows, 1, [receive, check.clone()]), Reply::Appended(vec![Sequence(0)]));
+        }
+        assert_eq!(run(&mut rows, 11, [Kind::Redeliver(redeliver)]), Reply::Appended(vec![Sequence(2)]));
+        assert_eq!(run(&mut rows, 11, [check]), Reply::Appended(Vec::new()));
+    }
+}

@@ -18,6 +18,23 @@ fn step(step: u64, skip: &[u64], dead_letter: Option<ReplayPosition>) -> Kind {
 }
 
 #[test]
+fn a_step_can_be_checked_before_it_is_proposed() {
+    let mut rows = InMemory::default();
+    for (case, command, checked, expected) in [
+        ("running", control(5, 1), step(1, &[], None), true),
+        ("dead letter gone", control(5, 1), step(1, &[], Some(ReplayPosition { major: 1, minor: 21 })), false),
+        ("taken already", step(1, &[], None), step(1, &[], None), false),
+        ("stopped", control(6, 0), step(2, &[], None), false),
+        ("resumed", control(7, 1), step(2, &[], None), true),
+        ("forgotten", Kind::ForgetReplay(9), step(1, &[], None), false),
+    ] {
+        run(&mut rows, 1, &entry(1, [command]));
+        let Kind::AdvanceReplay(checked) = checked else { panic!("not a step") };
+        assert_eq!(replay::is_current(&rows, &checked).unwrap(), expected, "{case}");
+    }
+}
+
+#[test]
 fn events_and_position_change_together() {
     let mut rows = InMemory::default();
     for (case, command, applied) in [

@@ -13,13 +13,17 @@ use crate::codec::control::layout::GroupLayout;
 use crate::codec::control::rows::MetaRow;
 use crate::codec::shard::slots::MoveSlots;
 use crate::codec::shard::{
-    Append, Checkpoint, EventGuard, FinalStatus, Guards, Kind, OrderStamp, Outcome, SEQUENCE_COUNTER, StoreCode, Token,
+    Append, AppendTransfer, Checkpoint, EventGuard, FinalStatus, Guards, Kind, OrderStamp, Outcome, SEQUENCE_COUNTER,
+    StoreCode, Token,
 };
 use crate::control::topology::Cluster;
-use crate::limits::SLOTS_COUNT;
+use crate::limits::{
+    MOVE_LANES_LIMIT_ROWS, MOVE_LANES_PAUSE_MS, SLOTS_COUNT, TRANSFER_LANE_KEPT_MS, TRANSFER_REPEAT_MS,
+    TRANSFER_UNREPORTED_HOLD_MS,
+};
 use crate::overlay::InMemory;
 use crate::shard::read;
-use crate::shard::reply::Reply;
+use crate::shard::reply::{Reply, TransferResult};
 use crate::shard::slot_mover::{MoveAction, SlotMover};
 
 const TARGET: u64 = 11;
@@ -120,6 +124,26 @@ impl Model {
         is_rising.then_some(()).ok_or("a sequence number fell")
     }
 
+    /// Sends group 1 an event from another region. No ordered target gets it, so it pins no key.
+    fn transfer(&mut self, slot: u32, sequence: u64, floor: u64) -> TransferResult {
+        self.transfer_as(report(1, floor), slot, sequence)
+    }
+
+    fn transfer_as(&mut self, header: AppendTransfer, slot: u32, sequence: u64) -> TransferResult {
+        let mut event = event(1, 1, &[10], &[]);
+        let order = OrderStamp { key: vec![1; 16].into(), slot: Some(slot), ..OrderStamp::default() };
+        event.stamp.as_mut().unwrap().order = Some(Box::new(order));
+        let kind = Kind::AppendTransfer(AppendTransfer { events: vec![event], sequences: vec![sequence], ..header });
+        let Reply::Transferred(mut results) = self.apply(0, kind) else { panic!("no results") };
+        results.remove(0)
+    }
+
+    fn has_moved_after(&mut self, wait_ms: u64) -> bool {
+        self.now_ms += wait_ms;
+        self.play(&[Step::Move; 10]).unwrap();
+        self.has_moved()
+    }
+
     fn deliver(&mut self, key: u8) {
         let Some(at) = self.waiting.iter().position(|it| it.0 == key) else { return };
         let (_, group, sequence) = self.waiting.remove(at);
@@ -175,6 +199,62 @@ fn a_blocked_key_holds_back_only_itself() {
     assert!(!model.has_moved());
     model.play(&[Step::Deliver(1), Step::Deliver(1), Step::Move, Step::Move]).unwrap();
     assert!(model.has_moved());
+}
+
+#[test]
+fn a_slot_stays_until_another_region_has_finished_its_events() {
+    let mut model = Model::new();
+    assert_eq!(model.transfer(0, 5, 5), TransferResult::Stored);
+    assert!(!model.has_moved_after(100 * TRANSFER_REPEAT_MS), "the link is down");
+    assert_eq!(model.transfer(0, 5, 5), TransferResult::Repeated);
+    assert_eq!(model.transfer(0, 6, 5), TransferResult::Moved);
+    assert!(!model.has_moved_after(TRANSFER_REPEAT_MS), "the floor has not passed the event");
+    assert_eq!(model.transfer(1, 7, 6), TransferResult::Stored);
+    assert!(!model.has_moved_after(TRANSFER_REPEAT_MS - 1), "a copy can still be under way");
+    assert!(model.has_moved_after(1), "the event of another slot does not count");
+}
+
+#[test]
+fn a_slot_waits_only_as_long_as_another_region_can_repeat() {
+    for (reports_floors, hold_ms) in [(true, TRANSFER_LANE_KEPT_MS), (false, TRANSFER_UNREPORTED_HOLD_MS)] {
+        let mut model = Model::new();
+        assert_eq!(model.transfer_as(AppendTransfer { reports_floors, ..report(1, 5) }, 0, 5), TransferResult::Stored);
+        assert!(!model.has_moved_after(hold_ms - 1));
+        assert!(!model.has_moved_after(MOVE_LANES_PAUSE_MS - 1), "the lanes are not read again so soon");
+        assert!(model.has_moved_after(1));
+    }
+}
+
+/// A floor without events.
+fn report(lane: u64, floor: u64) -> AppendTransfer {
+    let lane = lane.to_be_bytes().repeat(2).into();
+    AppendTransfer { lane, floor, reports_floors: true, ..AppendTransfer::default() }
+}
+
+#[test]
+fn an_idle_lane_releases_its_slots_with_a_report() {
+    for (lane, floor, moves) in [(1, 6, true), (1, 5, false), (2, 6, false)] {
+        let mut model = Model::new();
+        assert_eq!(model.transfer(0, 5, 5), TransferResult::Stored);
+        assert!(!model.has_moved_after(TRANSFER_REPEAT_MS));
+        let rows = read::meta(&model.groups[0]).unwrap().transfer_rows;
+        assert_eq!(model.apply(0, Kind::AppendTransfer(report(lane, floor))), Reply::Transferred(Vec::new()));
+        assert_eq!(read::meta(&model.groups[0]).unwrap().transfer_rows, rows, "a report adds and deletes no row");
+        assert_eq!(model.transfer(0, 5, 5), TransferResult::Repeated);
+        assert!(!model.has_moved_after(TRANSFER_REPEAT_MS - 1), "a copy can still be under way");
+        assert_eq!(model.has_moved_after(MOVE_LANES_PAUSE_MS), moves, "lane {lane}, floor {floor}");
+    }
+}
+
+#[test]
+fn a_lane_on_a_later_page_holds_its_slot() {
+    let (mut model, last) = (Model::new(), 2 * MOVE_LANES_LIMIT_ROWS as u64);
+    for lane in 1..=last {
+        assert_eq!(model.transfer_as(report(lane, 5), u32::from(lane != last), 5), TransferResult::Stored);
+    }
+    assert!(!model.has_moved_after(TRANSFER_REPEAT_MS));
+    model.apply(0, Kind::AppendTransfer(report(last, 6)));
+    assert!(model.has_moved_after(TRANSFER_REPEAT_MS));
 }
 
 #[test]

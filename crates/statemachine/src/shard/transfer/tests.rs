@@ -8,11 +8,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use super::*;
-use crate::codec;
 use crate::codec::shard::{Command, Entry, Kind, Stamp};
 use crate::limits::TRANSFER_LIMIT_EVENTS;
 use crate::overlay::{InMemory, Overlay};
-use crate::ports::tables::Read as _;
 use crate::shard::reply::Effect;
 use crate::shard::reply::TransferResult::{BelowFloor, Repeated, Stored};
 use crate::shard::{apply, read};
