@@ -107,12 +107,14 @@ tests:
   input_series:
   - {series: 'up{job="bascule", instance="a"}', values: '1x20'}
   - {series: 'bascule_backup_failed{job="bascule", instance="a"}', values: '1x20'}
+  - {series: 'bascule_backup_damaged{job="bascule", instance="a"}', values: '1x20'}
   - {series: 'bascule_backup_overdue{job="bascule", instance="a"}', values: '1x20'}
   promql_expr_test:
   - expr: count by (alertname) (ALERTS{alertstate="firing"})
     eval_time: 16m
     exp_samples:
     - {labels: '{alertname="BasculeBackupFailing"}', value: 1}
+    - {labels: '{alertname="BasculeBackupDamaged"}', value: 1}
     - {labels: '{alertname="BasculeBackupOverdue"}', value: 1}
 - interval: 1m
   input_series:

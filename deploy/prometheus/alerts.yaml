@@ -247,6 +247,13 @@ groups:
     annotations:
       summary: Scheduled backups fail.
       runbook_url: docs/troubleshooting.md#backups-fail
+  - alert: BasculeBackupDamaged
+    expr: max by (job) (bascule_backup_damaged) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The location of the backups has damaged data.
+      runbook_url: docs/troubleshooting.md#backups-are-damaged
   - alert: BasculeBackupOverdue
     expr: max by (job) (bascule_backup_overdue) == 1
     for: 5m

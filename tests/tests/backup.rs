@@ -4,6 +4,7 @@
 //! Out: what restored clusters hold, and how damaged backups and interrupted calls fail.
 //! Never: takes a backup's own report as proof of what it holds.
 
+mod checks;
 mod customer_keys;
 mod damage;
 mod piped;

@@ -63,6 +63,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     lines.extend(availability::at_risk(response));
     lines.extend(response.ending_certificates.iter().map(expiry_warning));
     lines.extend(backups::problem(response));
+    lines.extend(backups::damage(response));
     lines
 }
 

@@ -2,11 +2,15 @@
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use http::{Method, Request};
 use http_body_util::Full;
+use md5::{Digest, Md5};
 use percent_encoding::utf8_percent_encode;
 
 use bascule_egress::aws::credentials::{Credentials, RoleCredentials};
@@ -18,10 +22,11 @@ use bascule_model::ambient::Clock;
 use bascule_providers::credentials::read_private;
 
 use crate::limits::{
-    LISTING_LIMIT_NAMES, OBJECT_LIMIT_BYTES, REQUEST_LIMIT_ATTEMPTS, REQUEST_LIMIT_MS, REQUEST_PAUSE_MS,
+    LISTING_LIMIT_NAMES, OBJECT_LIMIT_BYTES, PATIENCE_LIMIT_MS, PATIENCE_MIN_MS, REQUEST_LIMIT_MS,
+    REQUEST_PAUSE_LIMIT_MS, REQUEST_PAUSE_MS,
 };
 use crate::store::Listing;
-use crate::{Error, blocking};
+use crate::{Cause, Error, blocking};
 
 /// Where the credentials come from.
 pub enum Login {
@@ -40,6 +45,9 @@ pub struct Bucket {
     login: Login,
     http: Http,
     clock: Arc<dyn Clock>,
+    /// How long a request is repeated, once a request has succeeded.
+    patience_ms: u64,
+    has_answered: AtomicBool,
 }
 
 impl Bucket {
@@ -55,7 +63,14 @@ impl Bucket {
         // The operator has chosen the server, so it may be private. Only then may it be without TLS.
         let (url, outbound) = (url(name, endpoint, region), outbound.clone().with_rules(Egress::for_links()));
         let http = if url.starts_with("http://") { outbound.http(&Security::Plaintext) } else { outbound.https() };
-        Self { url, prefix: prefix.to_owned(), region: region.to_owned(), login, http, clock }
+        let (prefix, region, has_answered) = (prefix.to_owned(), region.to_owned(), AtomicBool::new(false));
+        Self { url, prefix, region, login, http, clock, patience_ms: PATIENCE_LIMIT_MS, has_answered }
+    }
+
+    /// Gives up a request sooner, for a caller that tries again after this time anyway.
+    #[must_use]
+    pub fn with_patience(self, patience_ms: u64) -> Self {
+        Self { patience_ms: patience_ms.clamp(PATIENCE_MIN_MS, PATIENCE_LIMIT_MS), ..self }
     }
 
     pub(crate) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
@@ -79,7 +94,7 @@ impl Bucket {
             let from = token.map(|token| format!("&continuation-token={}", escape(&token))).unwrap_or_default();
             let page = self.call(Method::GET, &format!("/{query}{from}"), Bytes::new()).await?;
             token = read_page(&String::from_utf8_lossy(&page), &self.prefix, &mut all)
-                .ok_or_else(|| Error(format!("{} did not respond with a list of objects", self.url)))?;
+                .ok_or_else(|| Error::new(format!("{} did not respond with a list of objects", self.url)))?;
             if all.len() > LISTING_LIMIT_NAMES {
                 break;
             }
@@ -87,32 +102,41 @@ impl Bucket {
                 return Ok(all);
             }
         }
-        Err(Error(format!("{} lists more than {LISTING_LIMIT_NAMES} objects", self.url)))
+        Err(Error::new(format!("{} lists more than {LISTING_LIMIT_NAMES} objects", self.url)))
     }
 
     /// Returns the body of a successful response. Temporary failures are retried.
     async fn call(&self, method: Method, target: &str, body: Bytes) -> Result<Bytes, Error> {
-        let mut attempt = 0;
+        let (began, mut pause_ms) = (self.clock.boot(), REQUEST_PAUSE_MS);
         loop {
-            let (is_temporary, why) = match Box::pin(self.call_once(&method, target, body.clone())).await? {
-                Ok(reply) if reply.status < 300 && reply.is_complete => return Ok(reply.body),
+            let (cause, why) = match Box::pin(self.call_once(&method, target, body.clone())).await? {
+                Ok(reply) if reply.status < 300 && reply.is_complete => {
+                    self.has_answered.store(true, Ordering::Relaxed);
+                    return Ok(reply.body);
+                }
                 Ok(reply) if reply.status == 404 && method == Method::DELETE => return Ok(Bytes::new()),
-                Ok(reply) if reply.status < 300 => (true, "the response is cut off, too slow or too large".to_owned()),
-                Ok(reply) => (matches!(reply.status, 408 | 429 | 500..), describe(&reply)),
+                Ok(reply) if reply.status < 300 => (None, "the response is cut off, too slow or too large".to_owned()),
+                Ok(reply) => {
+                    (cause(reply.status, element(&String::from_utf8_lossy(&reply.body), "Code")), describe(&reply))
+                }
                 Err(Failure::PlaintextForbidden) => {
-                    (false, "`http://` is allowed only to private addresses".to_owned())
+                    (Some(Cause::Other), "`http://` is allowed only to private addresses".to_owned())
                 }
                 Err(Failure::Forbidden(_) | Failure::PrivateAddress(_)) => {
-                    (false, "its address is link-local or reserved".to_owned())
+                    (Some(Cause::Other), "its address is link-local or reserved".to_owned())
                 }
-                Err(failure) => (true, failure.to_string()),
+                Err(failure) => (None, failure.to_string()),
             };
-            attempt += 1;
-            if !is_temporary || attempt == REQUEST_LIMIT_ATTEMPTS {
+            // Wrong settings are more likely than an outage if the server has never answered.
+            let patience_ms =
+                if self.has_answered.load(Ordering::Relaxed) { self.patience_ms } else { PATIENCE_MIN_MS };
+            if cause.is_some() || self.clock.boot().since(began) >= patience_ms {
                 let path = target.split('?').next().unwrap_or_default();
-                return Err(Error(format!("{method} {}{path} failed: {why}", self.url)));
+                let text = format!("{method} {}{path} failed: {why}", self.url);
+                return Err(Error { text, cause: cause.unwrap_or(Cause::Other) });
             }
-            tokio::time::sleep(Duration::from_millis(REQUEST_PAUSE_MS << (attempt - 1))).await;
+            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            pause_ms = (2 * pause_ms).min(REQUEST_PAUSE_LIMIT_MS);
         }
     }
 
@@ -123,11 +147,14 @@ impl Bucket {
         body: Bytes,
     ) -> Result<Result<HttpResponse, Failure>, Error> {
         let request = Request::builder().method(method).uri(format!("{}{target}", self.url));
+        // A bucket with Object Lock needs a checksum. Unlike the newer ones, this one is known to every server.
+        let checksum = (*method == Method::PUT).then(|| STANDARD.encode(Md5::digest(&body)));
+        let request = checksum.into_iter().fold(request, |request, checksum| request.header("content-md5", checksum));
         let request = request.header("x-amz-content-sha256", sha256_hex(&body)).body(body);
-        let mut request = request.map_err(|_| Error(format!("`{}{target}` is not a valid URL", self.url)))?;
+        let mut request = request.map_err(|_| Error::new(format!("`{}{target}` is not a valid URL", self.url)))?;
         let credentials = self.credentials().await?;
         sigv4::sign(&mut request, &credentials, &self.region, "s3", self.clock.wall())
-            .map_err(|error| Error(error.to_string()))?;
+            .map_err(|error| Error::new(error.to_string()))?;
         Ok(self
             .http
             .download(request.map(Full::new), OBJECT_LIMIT_BYTES, Duration::from_millis(REQUEST_LIMIT_MS))
@@ -137,13 +164,13 @@ impl Bucket {
     async fn credentials(&self) -> Result<Arc<Credentials>, Error> {
         let path = match &self.login {
             Login::Role(role) => {
-                return role.get().await.map_err(|error| Error(format!("no AWS credentials: {error}")));
+                return role.get().await.map_err(|error| Error::new(format!("no AWS credentials: {error}")));
             }
             Login::File(path) => path.clone(),
         };
         let read = move || {
             let refused =
-                |why: String| Error(format!("cannot use `{}` (`backup.credentials_file`): {why}", path.display()));
+                |why: String| Error::new(format!("cannot use `{}` (`backup.credentials_file`): {why}", path.display()));
             let text = read_private(&path).map_err(|error| refused(error.to_string()))?;
             let needs = "it needs `aws_access_key_id` and `aws_secret_access_key` under `[default]`";
             Credentials::of_profile(&text, "default").map(Arc::new).ok_or_else(|| refused(needs.to_owned()))
@@ -158,6 +185,18 @@ fn url(name: &str, endpoint: Option<&str>, region: &str) -> String {
         Some(endpoint) => format!("{endpoint}/{name}"),
         None if name.contains('.') => format!("https://s3.{region}.{}/{name}", domain(region)),
         None => format!("https://{name}.s3.{region}.{}", domain(region)),
+    }
+}
+
+/// Returns what an error response says about the object, or `None` if the same request may succeed later.
+fn cause(status: u16, code: Option<&str>) -> Option<Cause> {
+    match (status, code) {
+        (408 | 429 | 500.., _) | (_, Some("RequestTimeout" | "BadDigest" | "OperationAborted")) => None,
+        (..400, _) | (_, Some("NoSuchBucket" | "ExpiredToken" | "InvalidAccessKeyId" | "SignatureDoesNotMatch")) => {
+            Some(Cause::Other)
+        }
+        (404, _) => Some(Cause::Lost),
+        _ => Some(Cause::Refused),
     }
 }
 
@@ -196,6 +235,23 @@ mod tests {
         assert_eq!(url("b", None, "cn-north-1"), "https://b.s3.cn-north-1.amazonaws.com.cn");
         assert_eq!(url("b.c", None, "eu-west-1"), "https://s3.eu-west-1.amazonaws.com/b.c");
         assert_eq!(url("b", Some("http://127.0.0.1:1"), "eu-west-1"), "http://127.0.0.1:1/b");
+    }
+
+    #[test]
+    fn an_outage_is_neither_a_loss_nor_a_lock() {
+        for (status, code, expected) in [
+            (503, Some("SlowDown"), None),
+            (400, Some("RequestTimeout"), None),
+            (400, Some("BadDigest"), None),
+            (404, Some("NoSuchKey"), Some(Cause::Lost)),
+            (404, Some("NoSuchBucket"), Some(Cause::Other)),
+            (400, Some("ExpiredToken"), Some(Cause::Other)),
+            (301, None, Some(Cause::Other)),
+            (403, Some("AccessDenied"), Some(Cause::Refused)),
+            (451, None, Some(Cause::Refused)),
+        ] {
+            assert_eq!(cause(status, code), expected, "{status} {code:?}");
+        }
     }
 
     #[test]

@@ -7,15 +7,25 @@ use std::path::Path;
 
 use bytes::Bytes;
 
-use crate::Error;
 use crate::limits::{LISTING_LIMIT_NAMES, OBJECT_LIMIT_BYTES};
 use crate::store::Listing;
+use crate::{Cause, Error};
 
 /// The end of a file's name while it is written.
 pub(crate) const PARTIAL_END: &str = ".partial";
+/// How a disk reports a sector that it cannot read. It has no `ErrorKind`.
+const EIO: i32 = 5;
 
 fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Error {
-    move |error| Error(format!("cannot {verb} `{}`: {error}", path.display()))
+    move |error| {
+        let cause = match error.kind() {
+            ErrorKind::NotFound => Cause::Lost,
+            _ if error.raw_os_error() == Some(EIO) => Cause::Lost,
+            ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => Cause::Refused,
+            _ => Cause::Other,
+        };
+        Error { text: format!("cannot {verb} `{}`: {error}", path.display()), cause }
+    }
 }
 
 pub(crate) fn write(root: &Path, name: &str, bytes: &[u8]) -> Result<(), Error> {
@@ -43,11 +53,14 @@ fn create_folder(folder: &Path) -> io::Result<()> {
     File::open(parent)?.sync_all()
 }
 
-pub(crate) fn read(path: &Path) -> Result<Bytes, Error> {
-    let mut bytes = Vec::new();
+pub(crate) fn read(root: &Path, name: &str) -> Result<Bytes, Error> {
+    let (path, mut bytes) = (&root.join(name), Vec::new());
     let read = File::open(path).and_then(|file| file.take(OBJECT_LIMIT_BYTES as u64 + 1).read_to_end(&mut bytes));
-    if read.map_err(failed("read", path))? > OBJECT_LIMIT_BYTES {
-        return Err(Error(format!("`{}` has more than {OBJECT_LIMIT_BYTES} bytes", path.display())));
+    // On a disk that is no longer mounted, every file would seem lost.
+    let is_mounted = || root.join(".").is_dir();
+    let of_location = |error: Error| if is_mounted() { error } else { Error::new(error.text) };
+    if read.map_err(failed("read", path)).map_err(of_location)? > OBJECT_LIMIT_BYTES {
+        return Err(Error::new(format!("`{}` has more than {OBJECT_LIMIT_BYTES} bytes", path.display())));
     }
     Ok(bytes.into())
 }
@@ -69,7 +82,7 @@ pub(crate) fn list(root: &Path, inner: &str) -> Result<Listing, Error> {
             _ => {}
         }
         if all.len() > LISTING_LIMIT_NAMES {
-            return Err(Error(format!("`{}` has more than {LISTING_LIMIT_NAMES} files", folder.display())));
+            return Err(Error::new(format!("`{}` has more than {LISTING_LIMIT_NAMES} files", folder.display())));
         }
     }
     Ok(all)

@@ -8,24 +8,49 @@
 pub mod bucket;
 pub mod cuts;
 mod folder;
+pub mod inspection;
 pub mod limits;
 pub mod location;
 pub mod names;
 pub mod part;
+pub mod probe;
 pub mod record;
 pub mod retention;
 pub mod store;
 #[cfg(test)]
 mod tests;
 pub mod timetable;
+pub mod unlisted;
 pub mod upload;
 
 use bascule_model::ambient::{Spawn, TaskKind};
 
 /// Why a backup cannot be stored or read. The text holds no secret.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Error(pub String);
+#[error("{text}")]
+pub struct Error {
+    /// What happened.
+    pub text: String,
+    /// What that says about the file or object.
+    pub cause: Cause,
+}
+
+/// Tells the trouble of one file or object from that of the whole location.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// It is missing or damaged.
+    Lost,
+    /// The location answers, but forbids this use of it, as a lock does.
+    Refused,
+    /// Anything else, such as an outage.
+    Other,
+}
+
+impl Error {
+    const fn new(text: String) -> Self {
+        Self { text, cause: Cause::Other }
+    }
+}
 
 /// Runs `work` on a thread that may block.
 async fn blocking<T: Send + 'static>(
@@ -34,5 +59,5 @@ async fn blocking<T: Send + 'static>(
 ) -> Result<T, Error> {
     let (done, result) = tokio::sync::oneshot::channel();
     spawn.block(TaskKind::Maintenance, Box::new(move || drop(done.send(work()))));
-    result.await.unwrap_or_else(|_| Err(Error("the work was interrupted".to_owned())))
+    result.await.unwrap_or_else(|_| Err(Error::new("the work was interrupted".to_owned())))
 }

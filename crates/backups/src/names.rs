@@ -8,6 +8,7 @@ use bascule_model::time::Millis;
 
 /// The end of an index's name.
 pub const INDEX_END: &str = ".backup";
+pub(crate) const PARTS_FOLDER: &str = "parts/";
 /// The length of a time such as `20260102T030405Z`.
 const TIME_CHARS: usize = 16;
 
@@ -44,7 +45,7 @@ impl Series {
     }
 
     pub(crate) fn parts_folder(&self) -> String {
-        format!("parts/{}/", self.0)
+        format!("{PARTS_FOLDER}{}/", self.0)
     }
 
     pub(crate) fn part(&self, began: Millis, number: u64) -> String {

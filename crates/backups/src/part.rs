@@ -10,7 +10,7 @@ use bascule_keyring::secret::Secret;
 use bascule_keyring::signature::sha256_hex;
 use bascule_model::time::Millis;
 
-use crate::Error;
+use crate::{Cause, Error};
 
 const MARK: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 2];
 const DIGEST_CHARS: usize = 64;
@@ -37,7 +37,7 @@ impl Part {
         now: Millis,
     ) -> Result<(Self, Bytes), Error> {
         let part = Self { digest, key: *key.expose(), stored_bytes: 0, checked: now, name };
-        let stored = part.cipher()?.encrypt(plain).map_err(|error| Error(error.to_string()))?;
+        let stored = part.cipher()?.encrypt(plain).map_err(|error| Error::new(error.to_string()))?;
         Ok((Self { stored_bytes: stored.len() as u64, ..part }, stored.into()))
     }
 
@@ -47,11 +47,21 @@ impl Part {
     /// Fails unless they are exactly those that were written.
     pub fn decrypt(&self, stored: &[u8]) -> Result<Bytes, Error> {
         let plain = self.cipher()?.decrypt(stored).ok().filter(|plain| sha256_hex(plain) == self.digest);
-        plain.map(Bytes::from_owner).ok_or_else(|| Error(format!("the part `{}` is damaged", self.name)))
+        plain
+            .map(Bytes::from_owner)
+            .ok_or_else(|| Error { text: format!("the part `{}` is damaged", self.name), cause: Cause::Lost })
+    }
+
+    /// Returns the bytes that were first stored, given the same plain text. Any other would reuse the nonce.
+    pub(crate) fn encrypt_again(&self, plain: Vec<u8>) -> Result<Bytes, Error> {
+        if sha256_hex(&plain) != self.digest {
+            return Err(Error::new(format!("the part `{}` has other content", self.name)));
+        }
+        Ok(self.cipher()?.encrypt(plain).map_err(|error| Error::new(error.to_string()))?.into())
     }
 
     fn cipher(&self) -> Result<BackupCipher, Error> {
-        BackupCipher::new(Secret::new(self.key), self.name.as_bytes()).map_err(|error| Error(error.to_string()))
+        BackupCipher::new(Secret::new(self.key), self.name.as_bytes()).map_err(|error| Error::new(error.to_string()))
     }
 
     /// Returns the plain text of the index's record.

@@ -1,6 +1,14 @@
 //! Wire format of the state of scheduled backups. It is the spec of one generic resource, which apply never reads.
 
+use std::collections::BTreeSet;
+
 use prost::Message;
+
+use bascule_model::time::Millis;
+
+use crate::limits::{DAMAGE_REPORT_MS, DAMAGED_LIMIT_PARTS};
+use crate::part::Part;
+use crate::retention::Remains;
 
 /// That state. A time of zero means never.
 #[derive(Clone, PartialEq, Eq, Message)]
@@ -32,4 +40,64 @@ pub struct BackupRecord {
     /// The recovery key that opens the last verified backup.
     #[prost(string, optional, tag = "9")]
     pub recovery_key_id: Option<String>,
+    /// What backups have found at the location. Since feature level 4.
+    #[prost(message, optional, tag = "240")]
+    pub findings: Option<Findings>,
+}
+
+/// Damage and locks at the location.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Findings {
+    /// When a backup last found damaged parts.
+    #[prost(uint64, tag = "1")]
+    pub damage_ms: u64,
+    /// How many it found.
+    #[prost(uint64, tag = "2")]
+    pub damage_parts: u64,
+    /// Some names of parts that are still damaged.
+    #[prost(string, repeated, tag = "3")]
+    pub damaged: Vec<String>,
+    /// How many kept backups list a missing or damaged part.
+    #[prost(uint64, tag = "4")]
+    pub spoiled_backups: u64,
+    /// The newest of them.
+    #[prost(string, tag = "5")]
+    pub newest_spoiled: String,
+    /// How many files or objects the location refused to delete.
+    #[prost(uint64, tag = "6")]
+    pub locked_objects: u64,
+    /// The first of those refusals.
+    #[prost(string, tag = "7")]
+    pub refusal: String,
+}
+
+impl Findings {
+    /// Adds the parts that a backup has `found` damaged. It has repaired those that it lists among its `parts`.
+    pub fn add_damage(&mut self, found: &[String], parts: &[Part], now: Millis) {
+        if !found.is_empty() {
+            (self.damage_ms, self.damage_parts) = (now.0, found.len() as u64);
+        }
+        let repaired: BTreeSet<&String> = parts.iter().map(|part| &part.name).collect();
+        let damaged = found.iter().chain(&self.damaged).filter(|name| !repaired.contains(name));
+        self.damaged = damaged.take(DAMAGED_LIMIT_PARTS).cloned().collect();
+    }
+
+    /// Returns the findings after old backups were deleted.
+    #[must_use]
+    pub fn with_remains(self, remains: Remains) -> Self {
+        Self {
+            damaged: remains.damaged,
+            spoiled_backups: remains.spoiled.len() as u64,
+            newest_spoiled: remains.spoiled.into_iter().next().unwrap_or_default(),
+            locked_objects: remains.locked_count,
+            refusal: remains.refusal,
+            ..self
+        }
+    }
+
+    /// Whether the status reports damage.
+    #[must_use]
+    pub const fn has_damage(&self, now: Millis) -> bool {
+        self.spoiled_backups > 0 || (self.damage_ms > 0 && now.since(Millis(self.damage_ms)) < DAMAGE_REPORT_MS)
+    }
 }

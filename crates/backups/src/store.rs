@@ -12,6 +12,7 @@ use bascule_model::ambient::Spawn;
 
 use crate::bucket::Bucket;
 use crate::limits::{CONCURRENT_LIMIT_PARTS, REQUEST_LIMIT_MS};
+use crate::names::PARTS_FOLDER;
 use crate::part::Part;
 use crate::{Error, blocking, folder};
 
@@ -47,6 +48,14 @@ impl Store {
         }
     }
 
+    /// The folders whose permissions may differ, as far as they exist.
+    pub(crate) async fn folders(&self) -> Result<Vec<&'static str>, Error> {
+        let Place::Folder(root) = &self.place else { return Ok(vec![""]) };
+        let has_parts =
+            self.on_disk(root, PARTS_FOLDER, |root, name| Ok(root.join(name.trim_end_matches('/')).exists())).await?;
+        Ok(if has_parts { vec!["", PARTS_FOLDER] } else { vec![""] })
+    }
+
     /// Stores `bytes` durably. The name never shows a part of them.
     pub(crate) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         match &self.place {
@@ -62,7 +71,7 @@ impl Store {
     pub async fn get(&self, name: &str) -> Result<Bytes, Error> {
         match &self.place {
             Place::Bucket(bucket) => bucket.get(name).await,
-            Place::Folder(root) => self.on_disk(root, name, |root, name| folder::read(&root.join(name))).await,
+            Place::Folder(root) => self.on_disk(root, name, folder::read).await,
         }
     }
 
@@ -106,7 +115,7 @@ impl Store {
             let thread = Arc::clone(&self.threads).acquire_owned().await;
             blocking(&*self.spawn, move || (work(&path, &name), thread).0).await
         };
-        let hung = || Error(format!("`{}` has not responded for {} s", root.display(), REQUEST_LIMIT_MS / 1_000));
+        let hung = || Error::new(format!("`{}` has not responded for {} s", root.display(), REQUEST_LIMIT_MS / 1_000));
         tokio::time::timeout(Duration::from_millis(REQUEST_LIMIT_MS), run).await.unwrap_or_else(|_| Err(hung()))
     }
 }

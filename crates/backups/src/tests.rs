@@ -11,10 +11,14 @@ use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 
 use crate::Error;
+use crate::inspection::{Inspection, inspect};
 use crate::names::Series;
 use crate::part::Part;
-use crate::retention::prune;
+use crate::probe::probe;
+use crate::record::Findings;
+use crate::retention::{Remains, Retention, prune};
 use crate::store::Store;
+use crate::unlisted::Unlisted;
 use crate::upload::Upload;
 
 #[derive(Default)]
@@ -54,13 +58,14 @@ struct Place {
     ambient: Arc<Ambient>,
     store: Store,
     series: Series,
+    unlisted: Unlisted,
 }
 
 impl Place {
     fn new() -> Self {
         let (folder, ambient) = (tempfile::tempdir().unwrap(), Arc::<Ambient>::default());
         let store = Store::in_folder(folder.path().to_owned(), Arc::clone(&ambient) as _);
-        Self { folder, ambient, store, series: Series::new(ClusterId([1; 16]), 1) }
+        Self { folder, ambient, store, series: Series::new(ClusterId([1; 16]), 1), unlisted: Unlisted::default() }
     }
 
     fn path(&self, name: &str) -> std::path::PathBuf {
@@ -82,7 +87,8 @@ impl Place {
             None => Vec::new(),
         };
         let entropy = Arc::clone(&self.ambient) as _;
-        let upload = Upload::start(&self.store, &self.series, (day(on), earlier), entropy).await.unwrap();
+        let earlier = inspect(&self.store, &self.series, earlier, day(on)).await.unwrap();
+        let upload = Upload::start((&self.store, &self.series), day(on), (earlier, &self.unlisted), entropy);
         let mut parts = Vec::new();
         for letter in letters.bytes() {
             parts.push(upload.save(vec![letter; 984]).await.unwrap());
@@ -95,8 +101,9 @@ impl Place {
         sent
     }
 
-    async fn prune(&self, keep: usize, before: u64) -> Result<(), Error> {
-        prune(&self.store, &self.series, (keep, day(before)), &read_index).await
+    async fn prune(&self, keep: usize, before: u64) -> Result<Remains, Error> {
+        let rule = Retention { keep, before: day(before), unlisted: self.unlisted.names(), damaged: Vec::new() };
+        prune(&self.store, &self.series, rule, &read_index).await
     }
 
     /// Returns the letters of each backup, with `?` for a part that cannot be read, and the number of stored parts.
@@ -133,6 +140,7 @@ async fn leftovers_go_but_not_what_a_later_backup_or_another_writer_has_stored()
     place.back_up(1, "a", false).await;
     place.back_up(2, "bc", true).await;
     place.back_up(4, "d", true).await;
+    place.unlisted = Unlisted::default();
     let [manual, partial] =
         ["monday.backup".to_owned(), place.series.index(day(2)) + ".partial"].map(|it| place.path(&it));
     [&manual, &partial].into_iter().for_each(|path| fs::write(path, "").unwrap());
@@ -145,14 +153,57 @@ async fn leftovers_go_but_not_what_a_later_backup_or_another_writer_has_stored()
 }
 
 #[tokio::test]
-async fn a_lost_part_is_stored_again_at_once_and_a_damaged_one_after_a_week() {
+async fn lost_and_damaged_parts_are_stored_again_which_repairs_earlier_backups() {
     let place = Place::new();
     place.back_up(1, "abc", false).await;
     let parts = place.parts(&place.indexes().await[0]).await;
     fs::remove_file(place.path(&parts[0].name)).unwrap();
     fs::write(place.path(&parts[1].name), [0; 1_000]).unwrap();
-    assert_eq!([place.back_up(7, "abc", false).await, place.back_up(8, "abc", false).await], [1, 1]);
-    assert_eq!(place.contents().await.0, "??c a?c abc");
+    assert!(parts[1].encrypt_again(vec![b'x'; 984]).is_err());
+    assert_eq!([place.back_up(2, "abc", false).await, place.back_up(3, "abc", false).await], [2, 0]);
+    assert_eq!(place.contents().await, ("abc abc abc".to_owned(), 3));
+}
+
+#[tokio::test]
+async fn a_backup_with_a_part_that_cannot_be_repaired_is_reported_and_not_counted() {
+    let place = Place::new();
+    for (on, letters) in [(1, "a"), (2, "b"), (3, "c")] {
+        place.back_up(on, letters, false).await;
+    }
+    let (indexes, mut findings) = (place.indexes().await, Findings::default());
+    let (damaged, repaired) = (place.parts(&indexes[1]).await, place.parts(&indexes[2]).await);
+    findings.add_damage(&[damaged[0].name.clone(), repaired[0].name.clone()], &repaired, day(3));
+    for (keep, kept, spoiled) in [(2, "a b c", &indexes[1][..]), (1, "c", "")] {
+        let rule = Retention { keep, before: day(4), unlisted: Vec::new(), damaged: findings.damaged.clone() };
+        findings = findings.with_remains(prune(&place.store, &place.series, rule, &read_index).await.unwrap());
+        assert_eq!((&*place.contents().await.0, &*findings.newest_spoiled), (kept, spoiled));
+        assert_eq!([3, 4].map(|on| findings.has_damage(day(on))), [true, !spoiled.is_empty()]);
+    }
+    assert_eq!((findings.damage_parts, findings.damaged.len()), (2, 0));
+}
+
+#[tokio::test]
+async fn the_next_attempt_uses_the_parts_of_a_failed_one_unless_the_root_key_has_changed() {
+    for (root_key, now, sent) in [("old", Millis(day(1).0 + 1), 2), ("new", day(1), 4), ("old", day(2), 4)] {
+        let place = Place::new();
+        place.unlisted.begin(Some("old".to_owned()), day(1));
+        place.back_up(1, "abc", true).await;
+        fs::write(place.path(&place.unlisted.names()[0]), [0; 1_000]).unwrap();
+        place.prune(1, 2).await.unwrap();
+        place.unlisted.begin(Some(root_key.to_owned()), now);
+        assert_eq!(place.back_up(2, "abcd", false).await, sent, "{root_key}");
+        place.prune(1, 3).await.unwrap();
+        assert_eq!(place.contents().await, ("abcd".to_owned(), 4));
+    }
+}
+
+#[tokio::test]
+async fn a_probe_leaves_nothing_and_tries_the_folder_of_the_parts() {
+    let place = Place::new();
+    assert_eq!(probe(&place.store, "1").await, Ok(None));
+    assert_eq!(fs::read_dir(place.path("")).unwrap().count(), 0);
+    fs::write(place.path("parts"), "").unwrap();
+    assert!(probe(&place.store, "2").await.unwrap_err().text.contains("parts/probe-2"));
 }
 
 #[tokio::test]
@@ -166,7 +217,7 @@ async fn a_backup_without_its_parts_does_not_replace_a_whole_one() {
     place.prune(1, 4).await.unwrap();
     assert_eq!(place.contents().await, ("b ?".to_owned(), 1));
     fs::write(place.path(&newest), "damaged").unwrap();
-    assert!(place.prune(1, 4).await.unwrap_err().0.contains(&newest));
+    assert!(place.prune(1, 4).await.unwrap_err().text.contains(&newest));
     assert_eq!(place.indexes().await.len(), 2);
 }
 
@@ -174,7 +225,8 @@ async fn a_backup_without_its_parts_does_not_replace_a_whole_one() {
 async fn no_index_is_written_if_a_part_has_gone_meanwhile() {
     let place = Place::new();
     let entropy = Arc::clone(&place.ambient) as _;
-    let upload = Upload::start(&place.store, &place.series, (day(1), Vec::new()), entropy).await.unwrap();
+    let upload =
+        Upload::start((&place.store, &place.series), day(1), (Inspection::default(), &place.unlisted), entropy);
     let mut part = upload.save(b"a".to_vec()).await.unwrap();
     fs::remove_file(place.path(&part.name)).unwrap();
     assert!(upload.finish(std::slice::from_ref(&part), Bytes::new()).await.is_err());
@@ -188,5 +240,6 @@ async fn a_missing_folder_is_not_created() {
     let place = Place::new();
     let store = Store::in_folder(place.path("unmounted"), Arc::clone(&place.ambient) as _);
     assert!(store.list("").await.is_err() && store.list("parts/").await.is_err());
+    assert!(probe(&store, "1").await.is_err() && store.get("a").await.unwrap_err().cause == crate::Cause::Other);
     assert!(store.put("parts/a", Bytes::new()).await.is_err() && !place.path("unmounted").exists());
 }

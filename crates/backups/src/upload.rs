@@ -11,20 +11,24 @@ use bascule_keyring::signature::sha256_hex;
 use bascule_model::ambient::Entropy;
 use bascule_model::time::Millis;
 
-use crate::limits::{OBJECT_LIMIT_BYTES, PART_CHECK_LIMIT_MS};
+use crate::inspection::Inspection;
+use crate::limits::OBJECT_LIMIT_BYTES;
 use crate::names::Series;
 use crate::part::Part;
 use crate::store::{Listing, Store};
-use crate::{Error, blocking};
+use crate::unlisted::Unlisted;
+use crate::{Cause, Error, blocking};
 
 /// A backup that is being stored.
 pub struct Upload<'a> {
     store: &'a Store,
     series: &'a Series,
+    unlisted: &'a Unlisted,
     began: Millis,
     entropy: Arc<dyn Entropy>,
-    /// The parts of the previous backup that are still there, by their digest.
-    known: HashMap<String, Part>,
+    /// The parts of the previous backup, by their digest.
+    intact: HashMap<String, Part>,
+    damaged: HashMap<String, Part>,
     numbers: AtomicU64,
     sent_bytes: AtomicU64,
 }
@@ -35,20 +39,18 @@ pub(crate) fn is_present(listing: &Listing, part: &Part) -> bool {
 }
 
 impl<'a> Upload<'a> {
-    /// Starts the backup that `began` then, and that may use the `earlier` parts.
-    ///
-    /// # Errors
-    /// Fails if the location cannot be listed.
-    pub async fn start(
-        store: &'a Store,
-        series: &'a Series,
-        (began, earlier): (Millis, Vec<Part>),
+    /// Starts the backup that `began` then, and that may use the `earlier` and the `unlisted` parts.
+    #[must_use]
+    pub fn start(
+        (store, series): (&'a Store, &'a Series),
+        began: Millis,
+        (earlier, unlisted): (Inspection, &'a Unlisted),
         entropy: Arc<dyn Entropy>,
-    ) -> Result<Self, Error> {
-        let listing = store.list(&series.parts_folder()).await?;
-        let known = earlier.into_iter().filter(|part| is_present(&listing, part)).map(|it| (it.digest.clone(), it));
+    ) -> Self {
+        let by_digest = |parts: Vec<Part>| parts.into_iter().map(|part| (part.digest.clone(), part)).collect();
         let (numbers, sent_bytes) = Default::default();
-        Ok(Self { store, series, began, entropy, known: known.collect(), numbers, sent_bytes })
+        let (intact, damaged) = (by_digest(earlier.intact), by_digest(earlier.damaged));
+        Self { store, series, unlisted, began, entropy, intact, damaged, numbers, sent_bytes }
     }
 
     /// The bytes that have been written to the location.
@@ -57,30 +59,46 @@ impl<'a> Upload<'a> {
         self.sent_bytes.load(Ordering::Relaxed)
     }
 
-    /// Returns a part with this record. A new part has been read back, and an old one was not long ago.
+    /// Returns a part with this record. Unless the previous backup has it intact, it has just been read back.
     ///
     /// # Errors
     /// Fails if the part cannot be written, or reads back differently.
     pub async fn save(&self, plain: Vec<u8>) -> Result<Part, Error> {
         let (digest, plain) = blocking(&*self.store.spawn, move || Ok((sha256_hex(&plain), plain))).await?;
-        match self.known.get(&digest) {
-            Some(part) if part.checked.0.abs_diff(self.began.0) < PART_CHECK_LIMIT_MS => return Ok(part.clone()),
-            Some(part) => match self.store.get_part(part).await {
-                Ok(_) => {
-                    let mut part = part.clone();
-                    part.checked = self.began;
-                    return Ok(part);
-                }
-                Err(error) => tracing::warn!(%error, "earlier backups may be damaged; this one stores the part again"),
-            },
-            None => {}
+        if let Some(part) = self.intact.get(&digest) {
+            return Ok(part.clone());
+        }
+        if let Some(part) = self.unlisted.get(&digest) {
+            self.unlisted.add(&part, self.began);
+            if let Some(part) = unless_unusable(self.read_back(part).await)? {
+                return Ok(part);
+            }
+        }
+        if let Some(part) = self.damaged.get(&digest)
+            && let Some(part) = unless_unusable(self.repair(part.clone(), plain.clone()).await)?
+        {
+            return Ok(part);
         }
         let (name, began) = (self.series.part(self.began, self.numbers.fetch_add(1, Ordering::Relaxed)), self.began);
-        let key = Secret::generate(&*self.entropy).map_err(|error| Error(error.to_string()))?;
+        let key = Secret::generate(&*self.entropy).map_err(|error| Error::new(error.to_string()))?;
         let (part, stored) =
             blocking(&*self.store.spawn, move || Part::encrypt((name, digest), &key, plain, began)).await?;
+        // Before the write, which may succeed although its response is lost.
+        self.unlisted.add(&part, self.began);
         self.put(&part.name, stored).await?;
+        self.read_back(part).await
+    }
+
+    /// Writes a damaged part again under its own name, which also repairs the earlier backups that list it.
+    async fn repair(&self, part: Part, plain: Vec<u8>) -> Result<Part, Error> {
+        let (stored, part) = blocking(&*self.store.spawn, move || Ok((part.encrypt_again(plain)?, part))).await?;
+        self.put(&part.name, stored).await?;
+        self.read_back(part).await
+    }
+
+    async fn read_back(&self, mut part: Part) -> Result<Part, Error> {
         self.store.get_part(&part).await?;
+        part.checked = self.began;
         Ok(part)
     }
 
@@ -90,24 +108,36 @@ impl<'a> Upload<'a> {
     /// Fails if a part has gone meanwhile, or the index cannot be written or reads back differently.
     pub async fn finish(&self, parts: &[Part], index: Bytes) -> Result<String, Error> {
         if index.len() > OBJECT_LIMIT_BYTES {
-            return Err(Error(format!("its index has {} bytes, but the limit is {OBJECT_LIMIT_BYTES}", index.len())));
+            return Err(Error::new(format!(
+                "its index has {} bytes, but the limit is {OBJECT_LIMIT_BYTES}",
+                index.len()
+            )));
         }
         let listing = self.store.list(&self.series.parts_folder()).await?;
         if let Some(gone) = parts.iter().find(|part| !is_present(&listing, part)) {
-            return Err(Error(format!("the part `{}` was deleted or changed during the backup", gone.name)));
+            return Err(Error::new(format!("the part `{}` was deleted or changed during the backup", gone.name)));
         }
         let name = self.series.index(self.began);
         self.put(&name, index.clone()).await?;
         if self.store.get(&name).await? != index {
             // It would keep older backups from being deleted.
             self.store.delete(&name).await?;
-            return Err(Error(format!("`{name}` differs from what was written")));
+            return Err(Error::new(format!("`{name}` differs from what was written")));
         }
+        self.unlisted.clear();
         Ok(name)
     }
 
     async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         self.sent_bytes.fetch_add(bytes.len() as u64, Ordering::Relaxed);
         self.store.put(name, bytes).await
+    }
+}
+
+/// Returns `None` if this part is the trouble, so that a new one may do better.
+fn unless_unusable(result: Result<Part, Error>) -> Result<Option<Part>, Error> {
+    match result {
+        Err(error) if error.cause != Cause::Other => Ok(None),
+        other => other.map(Some),
     }
 }

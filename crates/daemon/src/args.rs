@@ -46,7 +46,10 @@ pub enum Verb {
     /// as JSON. `bascule cluster recover` runs this command.
     Recover(Recover),
     /// Validate a configuration. Exits with 0 if it is valid and 78 if not.
-    Check(ConfigArgs),
+    ///
+    /// It loads the files that the settings name, and saves and deletes a small file at `backup.location`. Run it as the
+    /// daemon's user, and with the daemon's variables.
+    Check(Check),
     /// Check the machine, disk, certificates and ports, and suggest fixes.
     Doctor(Doctor),
     /// Check whether the running node is ready. Exits with 0 if it is and 1 if not.
@@ -95,6 +98,17 @@ pub struct Join {
     /// process list.
     #[arg(long, value_name = "TOKEN")]
     pub token: String,
+}
+
+/// Arguments of `basculed check`.
+#[derive(Debug, Args)]
+pub struct Check {
+    /// The configuration.
+    #[command(flatten)]
+    pub configured: ConfigArgs,
+    /// Do not test `backup.location`, so that its outage does not fail the check.
+    #[arg(long)]
+    pub offline: bool,
 }
 
 /// Arguments of `basculed recover`.

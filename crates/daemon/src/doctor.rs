@@ -15,6 +15,7 @@ use std::sync::Arc;
 use crate::config::ConfigSources;
 use crate::process::error::{EXIT_CONFIG, Error};
 use crate::process::system::{Env, System};
+use crate::services::preflight;
 use crate::trust::node_settings;
 
 use checks::CheckOptions;
@@ -67,8 +68,7 @@ pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
     let DoctorOptions { mut sources, form, by_responsibility, fail_on, expiry_seconds } = options;
     let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
-    let providers = read.as_ref().ok().and_then(|settings| crate::trust::key_providers::configured(settings).err());
-    let problems = problems.or(providers.map(|error| vec![error.to_string()]));
+    let problems = problems.or_else(|| read.as_ref().ok().map(preflight::problems));
     let configuration = ConfigReadings { file: sources.file.clone(), problems: problems.unwrap_or_default() };
     let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     let readings = read::read(configuration, read.as_ref().ok(), &air);

@@ -16,8 +16,8 @@ use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
 
 use crate::args::{
-    Arguments, CaArgs, Config, ConfigArgs, ConfigVerb, Dev, Doctor, Issue, Join, OptionalConfigArgs, Print, Recover,
-    Revoke, Verb,
+    Arguments, CaArgs, Check, Config, ConfigArgs, ConfigVerb, Dev, Doctor, Issue, Join, OptionalConfigArgs, Print,
+    Recover, Revoke, Verb,
 };
 use crate::config::keys::PREFIX;
 use crate::config::{
@@ -33,6 +33,7 @@ use crate::process::error::Error;
 use crate::process::fault_injection::{self, InjectedFault};
 use crate::process::system::System;
 use crate::process::{crash_dumps, health};
+use crate::services::{backup_location, preflight};
 use crate::startup::dev::{self, DevOptions};
 use crate::startup::run::{self, RunOptions};
 use crate::trust::certificates::{self, issue, propagation, revoke};
@@ -88,7 +89,7 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
         Some(Verb::Dev(Dev { data, grpc, admin, aws, emulator, set })) => {
             dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
         }
-        Some(Verb::Check(configured)) => check(&config::read(&sources(configured)?)?),
+        Some(Verb::Check(Check { configured, offline })) => check(sources(configured)?, offline),
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),
         Some(Verb::Recover(Recover { configured, yes })) => {
             write_stdout(&recovery::run(&seal::open(node_settings::read(&mut sources(configured)?)?, None)?, yes)?)
@@ -113,14 +114,28 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
     }
 }
 
-fn check(settings: &Settings) -> Result<(), Error> {
+fn check(mut sources: ConfigSources, offline: bool) -> Result<(), Error> {
+    let settings = &node_settings::read(&mut sources)?;
     secret_files::check(settings)?;
     seal::check(settings)?;
     // Before `init`, the files may still be to come.
     if data_dir::identity(&settings.node.data).is_ok() {
         listener_certificates::check(&settings.tls, &(Arc::new(System) as _))?;
     }
+    let mut problems = [preflight::problems(settings), preflight::node_problems(settings)].concat();
     let mut warnings = settings.otlp.warnings.clone();
+    if let Some(location) = settings.backup.location.as_ref().filter(|_| !offline && problems.is_empty()) {
+        match backup_location::test(location, settings) {
+            Ok(warning) => warnings.extend(warning),
+            Err(problem) => problems.push(problem),
+        }
+    }
+    if !problems.is_empty() {
+        let source = || ValueSource::File(sources.file.clone().unwrap_or_default());
+        return Err(
+            InvalidConfig(problems.into_iter().map(|text| ConfigError { source: source(), text }).collect()).into()
+        );
+    }
     warnings.extend(settings.otlp.export.destinations.iter().filter_map(|destination| destination.check_files().err()));
     let missing = settings.sealing.files().filter(|path| !path.exists());
     warnings

@@ -58,6 +58,8 @@ pub enum Feature {
     BacklogFollowsTarget,
     /// The events that wait for a target keep their order when it becomes ordered or gets another ARN.
     BacklogOrder,
+    /// The damage and the locks that scheduled backups have found.
+    BackupFindings,
     /// Backups.
     Backups,
     /// Leadership moves away from the nodes that have a broken link to another running node.
@@ -304,6 +306,7 @@ impl Feature {
             Self::TargetRegionInProposer | Self::UniqueIdentities | Self::WebhookDeliveryIds => 3,
             Self::LargerReceives => 3,
             // Not released.
+            Self::BackupFindings => 4,
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,

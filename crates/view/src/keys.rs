@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use bascule_keyring::key_store::StoreError;
+use bascule_keyring::key_store::{LOCAL_PROVIDER, StoreError};
 use bascule_keyring::secret::KeyId;
 use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
@@ -137,6 +137,12 @@ impl KeyIndex {
     /// The customer-managed keys of all accounts.
     pub fn all(&self) -> impl Iterator<Item = &Arc<EncryptionKey>> {
         self.keys.values()
+    }
+
+    /// The number of customer-managed keys that exist only as files on the nodes.
+    #[must_use]
+    pub fn local_count(&self) -> usize {
+        self.all().filter(|key| key.spec.provider == LOCAL_PROVIDER && !key.spec.state().is_final()).count()
     }
 
     /// Whether there is no customer-managed key.

@@ -80,6 +80,8 @@ backup:
   region: ""
   # A Secret whose entry `credentials` has the form of ~/.aws/credentials. Without it, the ServiceAccount needs a role.
   credentialsSecretName: ""
+  # A Secret whose entry `ca.crt` has the CA of the bucket's server, if that is a private one.
+  caSecretName: ""
 
 # Makes a new cluster begin from a backup; see docs/operate/deploy.md#restore. It never changes a cluster that exists.
 # It uses the bucket settings in `backup`. A restore that fails is started again.

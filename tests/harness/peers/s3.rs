@@ -38,6 +38,8 @@ struct State {
     /// How many more objects are written before writes wait.
     writes_left: Option<usize>,
     is_down: bool,
+    /// Deletions are refused for the keys that end with this.
+    locked: Option<&'static str>,
 }
 
 /// The running server.
@@ -89,6 +91,11 @@ impl S3 {
         self.state.borrow().writes_left == Some(0)
     }
 
+    /// Refuses to delete the objects whose keys end with this, as some servers do while a retention lasts.
+    pub fn lock(&self, end: Option<&'static str>) {
+        self.state.send_modify(|state| state.locked = end);
+    }
+
     /// Makes all requests fail, also those that wait. SeaweedFS gets SIGKILL.
     pub fn kill(&mut self) {
         self.real.iter_mut().for_each(|real| real.process = None);
@@ -118,6 +125,12 @@ async fn answer(
         state.send_modify(|state| state.writes_left = state.writes_left.map(|left| left.saturating_sub(1)));
     }
     ensure!(!state.borrow().is_down, "the server is down");
+    let is_locked = state.borrow().locked.is_some_and(|end| head.uri.path().ends_with(end));
+    // Amazon S3 asks for the checksum if the bucket has Object Lock.
+    let lacks_checksum = head.method == Method::PUT && !head.headers.contains_key("content-md5");
+    if lacks_checksum || (is_locked && head.method == Method::DELETE) {
+        return Ok(Response::builder().status(if lacks_checksum { 400 } else { 403 }).body(Full::default())?);
+    }
     if let Some(upstream) = upstream {
         let tcp = TokioIo::new(TcpStream::connect(upstream).await?);
         let (mut sender, connection) = hyper::client::conn::http1::handshake(tcp).await?;

@@ -43,13 +43,18 @@ async fn destroyed_keys_stay_destroyed_and_scheduled_deletions_are_cancelled() -
     let backup = TestBackup::create(&original, &original.home().join("keys.backup"))?;
     let folder = format!("--set=keys.folder={}", original.home().join("keys/managed").display());
     let decrypts = |more: &[&str]| -> Outcome<bool> {
-        let report = backup.verify(more)?;
+        let report = backup.verify(&[more, &["--allow-missing-keys"]].concat())?;
+        let strict = backup.run("verify", more)?;
+        ensure!((strict.code == Some(0)) == (report["PayloadsWithoutKey"] == 0), "{strict:?}");
         ensure!((report["DecryptedPayloads"] == 0) != (report["PayloadsWithoutKey"] == 0), "{report}");
         Ok(report["PayloadsWithoutKey"] == 0)
     };
     let reads =
         |daemon: &Daemon| run(daemon, &["archive", "read", "kept"]).map(|done| done.output.contains("confidential"));
     ensure!(decrypts(&[&folder])? && !decrypts(&[])?);
+    let partial = backup.run("verify", &["--allow-missing-keys", "--output=table"])?;
+    ensure!(partial.output.contains("only in part") && !partial.output.contains("verified"), "{partial:?}");
+    ensure!(cli("cluster status")?["LocalKeyCount"] == 2);
     let before = restore_with_keys(&backup, &original, "before")?;
     ensure!(reads(&before)? && has_state(&before, "scheduled", "DISABLED")?);
 

@@ -135,6 +135,69 @@ async fn a_new_root_key_and_each_restore_share_no_parts_with_earlier_backups() -
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_part_can_be_skipped_and_is_reported_and_stored_again() -> Outcome {
+    let (mut daemon, folder) = (Daemon::start(&Options::default().set("node.groups=1"))?, tempfile::tempdir()?);
+    let client = Client::operator(&daemon).await?;
+    client.archive("all", "default", PATTERN).await?;
+    client.queued("kept", PATTERN).await?;
+    archive(&client, 0..100).await?;
+    let location = format!("backup.location={}", folder.path().display());
+    let first = back_up(&mut daemon, &[&location, "backup.interval=365d"], "").await?;
+    let listed = run_json(&daemon, &["backup", "list", &folder.path().to_string_lossy()])?;
+    ensure!(listed["Backups"][0]["SizeBytes"] == first.size_bytes, "{listed}");
+    daemon.terminate()?;
+
+    // The parts are numbered about in the order of their rows, so this one has the group's first events.
+    let parts = fs::read_dir(fs::read_dir(folder.path().join("parts"))?.next().context("no parts")??.path())?;
+    let large = parts.flatten().filter(|part| part.metadata().is_ok_and(|it| it.len() > 100_000)).map(|it| it.path());
+    let part = large.min().context("no part")?;
+    let mut bytes = fs::read(&part)?;
+    bytes[20] ^= 1;
+    fs::write(&part, bytes)?;
+    let backup = TestBackup { file: folder.path().to_owned(), root_key: daemon.home().join("keys/root.key") };
+    let home = daemon.home().join("restored");
+    let config = ["--config", &bascule_tests::backup::write_config(&home)?, "--set=node.groups=1", "--skip-damaged"];
+    let strict = backup.run("restore", &config[..3])?;
+    ensure!(strict.code == Some(1) && strict.errors.contains("--skip-damaged"), "{strict:?}");
+    let done = backup.run("restore", &config)?;
+    let report: Value = serde_json::from_str(&done.output).with_context(|| format!("{done:?}"))?;
+    let dropped = report["Salvage"]["DroppedPayloads"].as_u64().context("nothing was dropped")?;
+    ensure!(report["Salvage"]["RebuiltGroups"] == json!([1]) && (1..100).contains(&dropped), "{report}");
+    let restored = Daemon::start(&Options::default().home(&home).set("node.groups=1"))?;
+    let client = Client::operator(&restored).await?;
+    client.put_one(entry("test.backup", "t", "{}")).await?;
+    client.drain_at_least("kept", 101 - dropped as usize).await?;
+    let again = TestBackup::create(&restored, &home.join("again.backup"))?.verify(&["--allow-archive-gaps"])?;
+    ensure!(again["MissingArchivedEvents"].as_u64() > Some(0), "{again}");
+
+    let next = back_up(&mut daemon, &[&location, "backup.interval=2s", "backup.keep=9"], &first.last_verified).await?;
+    ensure!(next.damage.is_some_and(|damage| damage.parts == 1) && daemon.metrics()?["bascule_backup_damaged"] > 0.0);
+    ensure!(run(&daemon, &["cluster", "status"])?.output.contains("#backups-are-damaged"));
+    daemon.terminate()?;
+    ensure!(backup.verify(&[])?["Contents"]["ArchivedEvents"] == 100);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_locked_backup_stays_whole_until_it_can_be_deleted() -> Outcome {
+    let (s3, mut daemon) = (S3::start(None).await?, Daemon::start(&Options::default().set("node.groups=1"))?);
+    s3.lock(Some(".backup"));
+    let ([endpoint, credentials], location) = (s3.settings(), format!("backup.location={LOCATION}"));
+    let settings = [location.as_str(), &endpoint, &credentials, "backup.interval=2s", "backup.keep=2"];
+    let first = back_up(&mut daemon, &settings, "").await?;
+    let client = Client::operator(&daemon).await?;
+    let locked = state_with(&client, "a refused deletion", |it| it.locked_objects > 0).await?;
+    ensure!(locked.failure.is_empty(), "{locked:?}");
+    let oldest = TestBackup { file: first.last_verified.into(), root_key: daemon.home().join("keys/root.key") };
+    let access = ["--set", &endpoint, "--set", &credentials];
+    oldest.verify(&access)?;
+    s3.lock(None);
+    state_with(&client, "the deletion", |it| it.locked_objects == 0).await?;
+    ensure!(oldest.run("verify", &access)?.errors.contains("404"));
+    Ok(())
+}
+
 async fn survive_the_leader_and_the_server(real: Option<&Path>) -> Outcome {
     let mut s3 = S3::start(real).await?;
     let mut plan = Plan { groups: 2, ways: Ways::Straight, ..Plan::zones(3) };

@@ -2,7 +2,7 @@
 
 use bascule_model::size;
 
-use crate::admin::v1::{DescribeClusterResponse, ScheduledBackups};
+use crate::admin::v1::{BackupDamage, DescribeClusterResponse, ScheduledBackups};
 
 /// Says what is wrong with them, if anything.
 pub(super) fn problem(response: &DescribeClusterResponse) -> Option<String> {
@@ -15,12 +15,45 @@ pub(super) fn problem(response: &DescribeClusterResponse) -> Option<String> {
     Some(format!("{what} (docs/troubleshooting.md#backups-fail)"))
 }
 
+/// Reports damage at their location.
+pub(super) fn damage(response: &DescribeClusterResponse) -> Option<String> {
+    let BackupDamage { found_time, parts, spoiled_backups, newest_spoiled } =
+        response.backups.as_ref()?.damage.as_ref()?;
+    let found = found_time.as_ref().and_then(crate::time::millis).map(|time| {
+        format!(" At {}, a backup found {parts} of its stored parts damaged or missing.", time.rfc3339_seconds())
+    });
+    let effect = match spoiled_backups {
+        0 => "They were stored again, or no kept backup needs them".to_owned(),
+        count => format!("{count} of the kept backups cannot be restored whole; the newest is `{newest_spoiled}`"),
+    };
+    Some(format!(
+        "the location of the backups has damaged data.{} {effect}. Check that storage (docs/troubleshooting.md#backups-are-damaged)",
+        found.unwrap_or_default()
+    ))
+}
+
+/// Warns of keys without which a backup cannot be read. It is not among the problems, because it does not end.
+#[must_use]
+pub fn local_keys(response: &DescribeClusterResponse) -> Option<String> {
+    let count = response.local_key_count;
+    (count > 0).then(|| {
+        format!(
+            "warning: no backup holds the local customer-managed keys, of which this cluster has {count}. Without them, \
+             their data cannot be restored: keep a current copy of `keys.folder` (docs/operate/backup.md#what-else-to-keep)"
+        )
+    })
+}
+
 /// Describes the last verified backup, and one that is running.
 #[must_use]
 pub fn summary(response: &DescribeClusterResponse) -> Option<String> {
     let it = response.backups.as_ref()?;
     let running = it.progress_bytes.map(|bytes| format!("; a running one has saved {}", size::format(bytes)));
-    Some(format!("backups: {}{}", last_verified(it), running.unwrap_or_default()))
+    let locked = it
+        .refusal
+        .as_ref()
+        .map(|why| format!("; {} old objects stay until the location lets them be deleted: {why}", it.locked_objects));
+    Some(format!("backups: {}{}{}", last_verified(it), running.unwrap_or_default(), locked.unwrap_or_default()))
 }
 
 fn last_verified(it: &ScheduledBackups) -> String {
@@ -39,6 +72,21 @@ fn last_verified(it: &ScheduledBackups) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn damage_is_a_problem_but_locks_and_local_keys_are_not() {
+        let status =
+            |backups| DescribeClusterResponse { backups: Some(backups), local_key_count: 2, ..Default::default() };
+        for (spoiled_backups, expected) in [(0, "stored again"), (3, "3 of the kept backups cannot be restored")] {
+            let damage = Some(BackupDamage { spoiled_backups, ..Default::default() });
+            let found = crate::problems::find(&status(ScheduledBackups { damage, ..Default::default() }));
+            assert!(found.len() == 1 && found[0].contains(expected), "{found:?}");
+        }
+        let locked = status(ScheduledBackups { locked_objects: 5, refusal: Some("403".into()), ..Default::default() });
+        assert!(crate::problems::find(&locked).is_empty() && summary(&locked).unwrap().contains("5 old objects"));
+        assert!(local_keys(&locked).unwrap().contains("has 2"));
+        assert_eq!(local_keys(&DescribeClusterResponse::default()), None);
+    }
 
     #[test]
     fn a_failure_or_a_missing_backup_is_a_problem() {

@@ -172,6 +172,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     parts.extend(response.growth.as_ref().and_then(problems::growth::progress).map(OutputBlock::Line));
     parts.extend(problems::old_keys(response).map(OutputBlock::Line));
     parts.extend(problems::backups::summary(response).map(OutputBlock::Line));
+    parts.extend(problems::backups::local_keys(response).map(OutputBlock::Line));
     parts.extend(archive_gap::unchecked(response).map(OutputBlock::Line));
     if !nodes.is_empty() {
         parts.push(node_table(&nodes));
@@ -201,6 +202,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
         .record("Plan", response.plan.as_ref().map(Record::with_empty_lists).unwrap_or_default());
     let json = if response.accepts_old_keys() { json.flag("AcceptsOldKeys", true) } else { json };
     let json = response.backups.iter().fold(json, |json, it| json.record("Backups", Record::of(it)));
+    let json = if response.local_key_count > 0 { json.number("LocalKeyCount", response.local_key_count) } else { json };
     let json = response.growth.iter().fold(json, |json, it| json.record("Growth", Record::of(it)));
     let json =
         json.list("NearLimits", Record::all(&response.near_limits).into_iter().map(RecordValue::Record).collect());

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
 
-use bascule_api::admin::v1::BackupReport;
+use bascule_api::admin::v1::{Backup, BackupReport};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, OutputBlock};
@@ -38,9 +38,9 @@ pub enum Verb {
     },
     /// Check a backup by restoring it into a temporary node that delivers nothing. Runs `basculed` on this machine
     ///
-    /// Exits with 1 if the key is wrong, or if any part of the backup was changed, cut off or reordered. If the command
-    /// is killed, delete the `bascule-verify-*` folder that it leaves in the scratch folder. If a location has several
-    /// series of scheduled backups, name one backup.
+    /// Exits with 1 if the key is wrong, if a customer-managed key is missing, or if any part of the backup was changed,
+    /// cut off or reordered. If the command is killed, delete the `bascule-verify-*` folder that it leaves in the
+    /// scratch folder. If a location has several series of scheduled backups, name one backup.
     Verify(offline::Verify),
     /// Create the first node of a new cluster from a backup. Runs `basculed` on this machine
     ///
@@ -87,18 +87,22 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         }
         Verb::Verify(it) => {
             let report = it.run(&ctx.variable)?;
-            let warning = report.payloads_without_key.filter(|count| *count > 0).map(|count| {
-                format!(
-                    "warning: {count} payloads were not decrypted, because their customer-managed key is disabled, \
-                     destroyed or unavailable; provide keys with `--set keys.folder=DIR` or `--set keys.providers=FILE`"
-                )
-            });
-            describe(read_from(&report, &it.source.file), "verified", &report, warning)
+            let (done, warning) = match report.payloads_without_key.unwrap_or_default() {
+                0 => ("verified", None),
+                count => (
+                    "was checked only in part",
+                    Some(format!(
+                        "warning: {count} payloads were not decrypted, because their key is disabled, destroyed or missing"
+                    )),
+                ),
+            };
+            describe(read_from(&report, &it.source.file), done, &report, warning)
         }
         Verb::Restore(it) => {
             let report = it.run(&ctx.variable)?;
             let advice = "next: start the node, which then delivers the pending events, and join more nodes";
-            describe(read_from(&report, &it.source.file), "restored", &report, Some(advice.to_owned()))
+            let done = if report.salvage.is_some() { "restored only in part" } else { "restored" };
+            describe(read_from(&report, &it.source.file), done, &report, Some(advice.to_owned()))
         }
         Verb::List { path, set } => list::list(&path, &set, &ctx.variable)?,
     };
@@ -120,7 +124,8 @@ fn read_from<'a>(report: &'a BackupReport, given: &'a Path) -> &'a Path {
 }
 
 fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<String>) -> CommandOutput {
-    let record = with_file(Record::of(&BackupReport { file: String::new(), ..report.clone() }), file);
+    let record =
+        with_file(Record::of(&BackupReport { file: String::new(), ..report.clone() }), file, report.backup.as_ref());
     let mut fields = record.flat();
     fields.retain(|(name, _)| !name.starts_with("Backup.IncompleteGroups") && !name.starts_with("AuditGaps"));
     let mut parts = vec![OutputBlock::Line(format!("backup `{}` {done}", file.display())), OutputBlock::Fields(fields)];
@@ -132,10 +137,13 @@ fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<Strin
     CommandOutput::new(parts.into_iter().chain(advice.map(OutputBlock::Line)).collect(), record)
 }
 
-fn with_file(record: Record, file: &Path) -> Record {
+fn with_file(record: Record, file: &Path, backup: Option<&Backup>) -> Record {
     let record = record.text("File", &file.to_string_lossy());
-    match file.metadata() {
-        Ok(metadata) => record.number("SizeBytes", metadata.len()),
-        Err(_) => record,
+    // The file of a scheduled backup is only its index. One from before 0.5.0 does not tell the size of its parts.
+    let is_index = backup.is_some_and(|it| file.to_string_lossy().contains(&format!("Z-{}-", it.cluster_id)));
+    let of_file = file.metadata().ok().filter(|_| !is_index).map(|metadata| metadata.len());
+    match backup.and_then(|it| it.parts_bytes).or(of_file) {
+        Some(bytes) => record.number("SizeBytes", bytes),
+        None => record,
     }
 }

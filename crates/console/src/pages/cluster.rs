@@ -37,6 +37,7 @@ fn health(status: &DescribeClusterResponse) -> Markup {
         @if let Some(text) = status.growth.as_ref().and_then(problems::growth::progress) { p.notice { (text) } }
         @if let Some(text) = problems::old_keys(status) { p.notice { (parts::prose(&text)) } }
         @if let Some(text) = problems::backups::summary(status) { p.notice { (parts::prose(&text)) } }
+        @if let Some(text) = problems::backups::local_keys(status) { p.notice { (parts::prose(&text)) } }
         @if problems.is_empty() {
             p.notice.good {
                 "No problem was found in the groups, disks and certificates of "

@@ -26,6 +26,8 @@ pub struct BackupConfig {
     pub region: Option<String>,
     /// The credentials for the bucket, in place of the node's role.
     pub credentials_file: Option<PathBuf>,
+    /// The only CAs that the bucket's server is verified with.
+    pub ca_file: Option<PathBuf>,
 }
 
 impl BackupConfig {
@@ -38,10 +40,10 @@ impl BackupConfig {
         }
     }
 
-    /// Whether the node writes backups with the credentials of its role.
+    /// Whether the node writes backups to a bucket, for which it reads the `AWS_*` variables.
     #[must_use]
-    pub const fn uses_role(&self) -> bool {
-        matches!(self.location, Some(Location::Bucket { .. })) && self.credentials_file.is_none()
+    pub const fn uses_bucket(&self) -> bool {
+        matches!(self.location, Some(Location::Bucket { .. }))
     }
 }
 
@@ -64,6 +66,7 @@ impl SettingsReader {
                 is_label.then(|| text.to_owned()).ok_or_else(|| format!("must be like `eu-west-1`; found `{text}`"))
             }),
             credentials_file: self.maybe_path("backup.credentials_file"),
+            ca_file: self.maybe_path("backup.ca_file"),
         };
         if let Some((folder, data)) = config.folder().zip(data) {
             self.require_outside("backup.location", folder, data);

@@ -289,6 +289,8 @@ pub const KEYS: &[ConfigKey] = &[
         "A file like `~/.aws/credentials` with the profile `default`, closed to other users. If unset, the `AWS_*` \
          variables must name a role.",
     ),
+    ConfigKey::new("backup.ca_file", Path, Unset)
+        .about("A PEM file with the only CAs that are trusted for the bucket's server, such as a private one."),
     ConfigKey::new("limits.connections", Count(1, 1_000_000), Value(CONNECTIONS_DEFAULT_COUNT))
         .unit("connections")
         .about(

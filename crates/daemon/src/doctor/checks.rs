@@ -6,6 +6,7 @@
 
 mod archives;
 mod audit_files;
+mod backups;
 mod cluster_settings;
 mod disk;
 mod host;
@@ -44,6 +45,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.push(archives::evaluate(&node.archive_gaps));
             findings.push(cluster_settings::evaluate(&node.cluster_settings));
             findings.extend([seal::evaluate(&node.seal), seal::recovery_key(node.recovery_key_id.as_deref())]);
+            findings.push(backups::evaluate(node.backup_location.as_ref()));
             findings.push(sandbox::evaluate(&node.sandbox));
             findings.extend(trust::all(&node.trust, readings.host.wall, options));
         }
@@ -60,7 +62,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 28] = [
+const NODE_CHECKS: [Check; 29] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -72,6 +74,7 @@ const NODE_CHECKS: [Check; 28] = [
     Check::KeyFiles,
     Check::Seal,
     Check::RecoveryKey,
+    Check::BackupLocation,
     Check::RootKey,
     Check::StoredData,
     Check::Archives,

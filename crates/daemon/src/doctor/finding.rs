@@ -65,6 +65,8 @@ pub enum Check {
     Seal,
     /// Whether backups are encrypted to a recovery key.
     RecoveryKey,
+    /// Whether scheduled backups can be saved.
+    BackupLocation,
     /// Whether the root key decrypts the keys in the data folder.
     RootKey,
     /// Whether the databases are intact, belong to this node, and are consistent with each other.
@@ -109,7 +111,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 35] = [
+    pub const ALL: [Self; 36] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -125,6 +127,7 @@ impl Check {
         Self::KeyFiles,
         Self::Seal,
         Self::RecoveryKey,
+        Self::BackupLocation,
         Self::RootKey,
         Self::StoredData,
         Self::Archives,
@@ -166,6 +169,7 @@ impl Check {
             Self::KeyFiles => "key_files",
             Self::Seal => "seal",
             Self::RecoveryKey => "recovery_key",
+            Self::BackupLocation => "backup_location",
             Self::RootKey => "root_key",
             Self::StoredData => "stored_data",
             Self::Archives => "archives",
@@ -208,6 +212,7 @@ impl Check {
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",
             Self::Seal => "a copy of a disk with plain key files decrypts the data, and passes as any node or client",
+            Self::BackupLocation => "any node can be the one that saves a scheduled backup",
             Self::RecoveryKey => {
                 "without a recovery key, new backups need a new copy of the root key after each rotation"
             }

@@ -29,6 +29,7 @@ use crate::doctor::readings::{ConfigReadings, LockHolder, NodeReadings, Observat
 use crate::limits::SYSTEM_FILE_LIMIT_BYTES;
 use crate::process::error::Error;
 use crate::process::system::Env;
+use crate::services::backup_location;
 
 /// Collects all readings.
 pub fn read(configuration: ConfigReadings, settings: Option<&Settings>, env: &Env) -> Readings {
@@ -59,6 +60,7 @@ fn node(settings: &Settings, env: &Env) -> NodeReadings {
         stored,
         seal: seal.clone(),
         recovery_key_id: settings.recovery_key.map(|key| key.id()),
+        backup_location: settings.backup.location.as_ref().map(|it| backup_location::test(it, settings)),
         root_key,
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),

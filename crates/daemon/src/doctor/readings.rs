@@ -88,6 +88,8 @@ pub struct NodeReadings {
     pub seal: SealState,
     /// The id of `keys.recovery_public_key`.
     pub recovery_key_id: Option<String>,
+    /// The test of `backup.location`, if that is set: a warning, or why it failed.
+    pub backup_location: Option<Result<Option<String>, String>>,
     /// Whether the root key decrypts the node keys.
     pub root_key: Observation<RootKeyMatch>,
     /// Whether a node can start from the databases.

@@ -86,6 +86,7 @@ fn node() -> NodeReadings {
         keys: vec![key("/etc/bascule/keys/root.key", true), key("/etc/bascule/pki/operator.key", false)],
         seal: SealState::Sealed { by: "key `k` of provider `p`".to_owned(), on_same_disk: Vec::new() },
         recovery_key_id: Some("0808".to_owned()),
+        backup_location: Some(Ok(None)),
         root_key: Ok(RootKeyMatch::Yes),
         stored: Err("a basculed runs on it".to_owned()),
         archive_gaps: Ok(None),

@@ -15,6 +15,7 @@ use bascule_api::json::{self, Style};
 use crate::config::{self, ConfigSources, Settings};
 use crate::process::error::Error;
 use input::Input;
+use verify::Verification;
 
 mod audit;
 mod audit_part;
@@ -22,7 +23,7 @@ pub mod create;
 mod file;
 mod input;
 mod local_copy;
-mod location;
+mod losses;
 pub mod offline;
 mod restore;
 pub mod scheduled;
@@ -41,6 +42,9 @@ pub enum BackupVerb {
         /// Succeed even if archives in the backup lack events.
         #[arg(long)]
         allow_archive_gaps: bool,
+        /// Succeed even if the customer-managed keys of some payloads are missing.
+        #[arg(long)]
+        allow_missing_keys: bool,
     },
     /// Create the first node of a new cluster from a backup. Fails if the node already has data or keys.
     Restore {
@@ -49,6 +53,9 @@ pub enum BackupVerb {
         /// The configuration file of the new node.
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
+        /// Restore what is left of a damaged backup, and report what is lost.
+        #[arg(long)]
+        skip_damaged: bool,
     },
     /// List the scheduled backups in a bucket.
     List {
@@ -88,22 +95,28 @@ struct BackupSource {
 /// Fails if the backup, the key or the configuration cannot be used.
 pub fn run(verb: BackupVerb, variables: Vec<(String, String)>) -> Result<String, Error> {
     let report = match verb {
-        BackupVerb::Verify { source: args, scratch, allow_archive_gaps } => {
+        BackupVerb::Verify { source: args, scratch, allow_archive_gaps, allow_missing_keys } => {
             let input = Input::find(&args.file, &without_node(&args.set, variables)?)?;
             let mut source = BackupSource { args, input };
-            match verify::verify(&mut source, &scratch.unwrap_or_else(std::env::temp_dir))? {
-                (_, Some(gaps)) if !allow_archive_gaps => {
-                    return Err(Error::BackupGaps { path: source.input.name, gaps });
-                }
-                (report, _) => BackupReport { file: source.input.name.display().to_string(), ..report },
+            let Verification { report, gaps, missing_keys } =
+                verify::verify(&mut source, &scratch.unwrap_or_else(std::env::temp_dir))?;
+            if let Some(gaps) = gaps.filter(|_| !allow_archive_gaps) {
+                return Err(Error::BackupGaps { path: source.input.name, gaps });
             }
+            if let Some(why) = missing_keys.filter(|_| !allow_missing_keys) {
+                return Err(source.error(why));
+            }
+            BackupReport { file: source.input.name.display().to_string(), ..report }
         }
-        BackupVerb::Restore { source: args, config } => {
+        BackupVerb::Restore { source: args, config, skip_damaged } => {
             let sources =
                 ConfigSources { file: Some(config), variables, flags: args.set.clone(), ..Default::default() };
             let settings = config::read(&sources)?;
             let source = BackupSource { input: Input::find(&args.file, &settings)?, args };
-            BackupReport { file: source.input.name.display().to_string(), ..restore::restore(&source, &settings)? }
+            BackupReport {
+                file: source.input.name.display().to_string(),
+                ..restore::restore(&source, &settings, skip_damaged)?
+            }
         }
         BackupVerb::List { location, set } => {
             let describe = |(file, backup): (String, Result<Backup, String>)| match backup {

@@ -119,6 +119,14 @@ pub enum Error {
         /// What is wrong with the variables.
         why: String,
     },
+    /// The CAs for a bucket are unusable.
+    #[error("cannot use the CAs in `{}` for the bucket with the backups", path.display())]
+    BackupTrust {
+        /// The PEM file.
+        path: PathBuf,
+        /// What is wrong with it.
+        source: bascule_pki::Error,
+    },
     /// A backup cannot be verified or restored.
     #[error("cannot use the backup `{}`: {why}", path.display())]
     Backup {
@@ -446,6 +454,7 @@ impl Error {
             | Self::KeyProviders { .. }
             | Self::NothingToLend { .. }
             | Self::BackupCredentials { .. }
+            | Self::BackupTrust { .. }
             | Self::SecretExposed { .. }
             | Self::Damaged(_)
             | Self::DamageDetected { .. }

@@ -149,7 +149,7 @@ pub fn load(
     })
 }
 
-fn server_tls(tls: &TlsConfig, own: ListenerCertificates, env: &Env) -> Result<ServerTls, Error> {
+pub(super) fn server_tls(tls: &TlsConfig, own: ListenerCertificates, env: &Env) -> Result<ServerTls, Error> {
     ServerTls::load_with(source(tls), own, Arc::clone(&env.clock)).map_err(|source| {
         let TlsConfig { certificate, key, authorities, .. } = tls.clone();
         Error::Listener { chain: certificate, key, authorities, source }

@@ -41,6 +41,7 @@ mod references;
 pub mod replay;
 pub mod reply;
 mod rows;
+pub mod salvage;
 mod send;
 pub mod sequence_bound;
 mod size;

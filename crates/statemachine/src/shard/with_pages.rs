@@ -7,9 +7,9 @@ use crate::ports::tables::Read;
 use crate::shard::{Error, event_rows, messages, references};
 use crate::table_ids::Table;
 
-type Scan = fn(&dyn Read, &Range, usize) -> Result<Vec<(Key, Bytes)>, Error>;
+pub(super) type Scan = fn(&dyn Read, &Range, usize) -> Result<Vec<(Key, Bytes)>, Error>;
 
-fn in_rows(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
+pub(super) fn in_rows(read: &dyn Read, range: &Range, limit_rows: usize) -> Result<Vec<(Key, Bytes)>, Error> {
     Ok(read.scan(range, limit_rows)?)
 }
 

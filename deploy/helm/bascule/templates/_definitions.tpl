@@ -77,7 +77,7 @@ annotations: {{- toYaml . | nindent 2 }}
 
 {{/* The Secrets that the values name, by the name of their volume. */}}
 {{- define "bascule.secrets" -}}
-{{- range $volume, $secret := dict "tls" (include "bascule.tlsSecret" .) "seal" (.Values.seal).secretName "previous-seal" (.Values.seal).previousSecretName "backup" (.Values.backup).credentialsSecretName }}
+{{- range $volume, $secret := dict "tls" (include "bascule.tlsSecret" .) "seal" (.Values.seal).secretName "previous-seal" (.Values.seal).previousSecretName "backup" (.Values.backup).credentialsSecretName "backup-ca" (.Values.backup).caSecretName }}
 {{- with $secret }}
 {{ $volume }}: {{ . | quote }}
 {{- end }}
@@ -201,13 +201,16 @@ env:
   {{- if $seal.previousSecretName }}
   - {name: BASCULE__SEAL__PREVIOUS_SECRET_FILE, value: /run/bascule-previous-seal/secret}
   {{- end }}
-  {{- range $key, $value := omit (.Values.backup | default dict) "credentialsSecretName" }}
+  {{- range $key, $value := omit (.Values.backup | default dict) "credentialsSecretName" "caSecretName" }}
   {{- with $value }}
   - {name: BASCULE__BACKUP__{{ upper $key }}, value: {{ . | toString | quote }}}
   {{- end }}
   {{- end }}
   {{- if (.Values.backup).credentialsSecretName }}
   - {name: BASCULE__BACKUP__CREDENTIALS_FILE, value: /run/bascule-backup/credentials}
+  {{- end }}
+  {{- if (.Values.backup).caSecretName }}
+  - {name: BASCULE__BACKUP__CA_FILE, value: /run/bascule-backup-ca/ca.crt}
   {{- end }}
   {{- with (.Values.restore).from }}
   - {name: RESTORE_FROM, value: {{ . | quote }}}

@@ -37,11 +37,11 @@ pub fn list(path: &Path, settings: &[String], variable: &EnvLookup) -> Result<Co
                     warn("it was created without a majority, so it may lack acknowledged writes");
                 }
                 let created = backup.creation_time.as_ref().and_then(bascule_api::time::millis);
-                found.push((created, with_file(Record::of(&backup), &file)));
+                found.push((created, with_file(Record::of(&backup), &file, Some(&backup))));
             }
             Err(problem) => {
                 warn(&problem);
-                found.push((None, with_file(Record::new(), &file).text("Problem", &problem)));
+                found.push((None, with_file(Record::new(), &file, None).text("Problem", &problem)));
             }
         }
     }

@@ -38,6 +38,9 @@ pub struct Verify {
     /// Succeed even if archives in the backup lack events
     #[arg(long)]
     allow_archive_gaps: bool,
+    /// Succeed even if the customer-managed keys of some payloads are missing
+    #[arg(long)]
+    allow_missing_keys: bool,
 }
 
 /// The options of `backup restore`.
@@ -48,16 +51,17 @@ pub struct Restore {
     /// The configuration file of the new node
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
+    /// Restore what is left of a damaged backup, and report what is lost
+    #[arg(long)]
+    skip_damaged: bool,
 }
 
 impl Verify {
     /// Verifies the backup.
     pub fn run(&self, variable: &EnvLookup) -> Result<BackupReport, Error> {
-        let mut words = self.source.words("verify", "--scratch", self.scratch.as_deref());
-        if self.allow_archive_gaps {
-            // After `backup verify`.
-            words.insert(2, "--allow-archive-gaps".into());
-        }
+        let switches =
+            [("--allow-archive-gaps", self.allow_archive_gaps), ("--allow-missing-keys", self.allow_missing_keys)];
+        let words = self.source.words("verify", ("--scratch", self.scratch.as_deref()), &switches);
         run_daemon(&words, "verified", variable)
     }
 }
@@ -65,15 +69,18 @@ impl Verify {
 impl Restore {
     /// Restores the backup.
     pub fn run(&self, variable: &EnvLookup) -> Result<BackupReport, Error> {
-        run_daemon(&self.source.words("restore", "--config", Some(&self.config)), "restored", variable)
+        let words =
+            self.source.words("restore", ("--config", Some(&self.config)), &[("--skip-damaged", self.skip_damaged)]);
+        run_daemon(&words, "restored", variable)
     }
 }
 
 impl BackupSource {
-    /// Returns the arguments of `basculed`, with `flag` if it has a value.
-    fn words(&self, verb: &str, flag: &str, value: Option<&Path>) -> Vec<OsString> {
+    /// Returns the arguments of `basculed`, with `flag` if it has a value, and the `switches` that are on.
+    fn words(&self, verb: &str, (flag, value): (&str, Option<&Path>), switches: &[(&str, bool)]) -> Vec<OsString> {
         let option = |flag: &str, value: &OsStr| [OsStr::new(flag), value].join(OsStr::new("="));
         let mut words = vec!["backup".into(), verb.into()];
+        words.extend(switches.iter().filter(|(_, is_on)| *is_on).map(|(switch, _)| OsString::from(switch)));
         let paths =
             [("--root-key", self.root_key.as_deref()), ("--recovery-key", self.recovery_key.as_deref()), (flag, value)];
         words.extend(paths.into_iter().filter_map(|(flag, path)| Some(option(flag, path?.as_os_str()))));

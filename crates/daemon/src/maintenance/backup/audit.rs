@@ -134,12 +134,19 @@ fn restored_anchor(view: &View, catalog: &Catalog, id: LogId, now: Millis) -> Au
 pub struct AuditImport {
     folder: AuditFolder,
     segment: Vec<u8>,
+    /// Whether that segment may lack its start.
+    follows_loss: bool,
 }
 
 impl AuditImport {
     /// `cipher` has the new node's keys.
     pub fn new(dir: &Path, cipher: &AtRestCipher) -> Self {
-        Self { folder: AuditFolder::of_copies(dir, cipher), segment: Vec::new() }
+        Self { folder: AuditFolder::of_copies(dir, cipher), segment: Vec::new(), follows_loss: false }
+    }
+
+    /// Gives up the segment from which a part is lost.
+    pub fn skip(&mut self) {
+        (self.segment, self.follows_loss) = (Vec::new(), true);
     }
 
     /// Takes the next part.
@@ -149,6 +156,14 @@ impl AuditImport {
     pub fn add(&mut self, part: AuditPart) -> io::Result<()> {
         let AuditPart::Chunk { id, segment, first, is_last, bytes } = part else { return Ok(()) };
         self.segment.extend(bytes);
-        if is_last { self.folder.log(id).import(segment, first, &std::mem::take(&mut self.segment)) } else { Ok(()) }
+        if !is_last {
+            return Ok(());
+        }
+        let follows_loss = std::mem::take(&mut self.follows_loss);
+        match self.folder.log(id).import(segment, first, &std::mem::take(&mut self.segment)) {
+            // The rest of a segment is malformed, which is no error of the system.
+            Err(error) if follows_loss && error.raw_os_error().is_none() => Ok(()),
+            other => other,
+        }
     }
 }

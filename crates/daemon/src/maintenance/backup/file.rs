@@ -31,6 +31,7 @@ use bascule_storage::{keys, record};
 
 use crate::maintenance::backup::audit::AuditImport;
 use crate::maintenance::backup::audit_part::{AuditPart, AuditTotals};
+use crate::maintenance::backup::losses::Losses;
 
 /// A record holds one snapshot chunk, which is about 1 MiB or a single larger row.
 const RECORD_LIMIT_BYTES: usize = 16 << 20;
@@ -47,7 +48,7 @@ pub enum Content {
 }
 
 /// Reads and decrypts a part.
-pub type ReadPart = Box<dyn Fn(&Part) -> Result<Bytes, String>>;
+pub type ReadPart = Box<dyn Fn(&Part) -> Result<Bytes, FileError>>;
 
 /// Why a backup cannot be read. Positions are in bytes from the start of the file.
 #[derive(Debug, thiserror::Error)]
@@ -70,10 +71,14 @@ pub enum FileError {
     #[error("it holds data that this build does not support. Use build `{0}` or later")]
     Newer(String),
     /// A record fails authentication.
-    #[error("it is damaged: the record at byte {0} was changed, moved or taken from another backup. Use another copy")]
+    #[error(
+        "it is damaged: the record at byte {0} was changed, moved or taken from another backup. Use another copy, or restore the rest with `--skip-damaged`"
+    )]
     Damaged(u64),
     /// The file ends early.
-    #[error("it is truncated: the record at byte {0} is incomplete or missing. Use another copy")]
+    #[error(
+        "it is truncated: the record at byte {0} is incomplete or missing. Use another copy, or restore the rest with `--skip-damaged`"
+    )]
     Truncated(u64),
     /// The file continues after its last record.
     #[error("it is damaged: other data follows its end at byte {0}. Use another copy")]
@@ -81,6 +86,14 @@ pub enum FileError {
     /// The file is an index, and a part cannot be read.
     #[error("it is the index of a scheduled backup, and {0}")]
     Part(String),
+    /// The file is an index, and a part is missing or damaged.
+    #[error(
+        "it is the index of a scheduled backup, and {0}. Use another backup, or restore the rest with `--skip-damaged`"
+    )]
+    LostPart(String),
+    /// The damage may have taken settings, without which nothing is safe to restore.
+    #[error("it is damaged among its policies, keys and other settings, which cannot be skipped. Use another backup")]
+    LostSettings,
     /// An audit segment cannot be stored.
     #[error("its audit logs cannot be restored: {0}")]
     Audit(io::Error),
@@ -91,7 +104,8 @@ pub enum FileError {
 
 /// Produces the bytes of a backup file.
 pub struct BackupWriter {
-    backup: Backup,
+    header: BackupHeader,
+    key: Secret,
     contents: BackupContents,
     audit: AuditTotals,
     cipher: BackupCipher,
@@ -119,17 +133,19 @@ impl BackupWriter {
         let wrapped_key = newest.wrap(&context, &key)?.as_bytes().to_vec();
         let root_keys =
             recovery.map_or(Ok(Vec::new()), |it| it.encrypt(&context.encode(), &root.to_bytes(), entropy))?;
-        let header =
-            BackupHeader { backup: backup.clone(), wrapped_key, root_keys }.encode().ok_or(KeyError::CipherRefused)?;
-        Ok((
-            Self {
-                backup,
-                contents: BackupContents::default(),
-                audit: AuditTotals::default(),
-                cipher: BackupCipher::new(key, &header)?,
-            },
-            header,
-        ))
+        let header = BackupHeader { backup, wrapped_key, root_keys };
+        let bytes = header.encode().ok_or(KeyError::CipherRefused)?;
+        let cipher = BackupCipher::new(Secret::new(*key.expose()), &bytes)?;
+        Ok((Self { header, key, contents: BackupContents::default(), audit: AuditTotals::default(), cipher }, bytes))
+    }
+
+    /// Starts the file again, with a description that has the size of its parts, and returns its first bytes. Nothing
+    /// that was encrypted before belongs to it, because the cipher depends on the header.
+    pub fn restart_as_index(&mut self, parts_bytes: u64) -> Result<Vec<u8>, KeyError> {
+        self.header.backup.parts_bytes = Some(parts_bytes);
+        let bytes = self.header.encode().ok_or(KeyError::CipherRefused)?;
+        self.cipher = BackupCipher::new(Secret::new(*self.key.expose()), &bytes)?;
+        Ok(bytes)
     }
 
     /// Counts some content, and returns the plain text of its record.
@@ -163,7 +179,10 @@ impl BackupWriter {
 
     /// Returns the last record, and what was written.
     pub fn finish(mut self) -> Result<(Vec<u8>, BackupReport), KeyError> {
-        Ok((record::field(&self.cipher.encrypt(Vec::new())?), self.audit.add_to(report(self.backup, self.contents))))
+        Ok((
+            record::field(&self.cipher.encrypt(Vec::new())?),
+            self.audit.add_to(report(self.header.backup, self.contents)),
+        ))
     }
 }
 
@@ -195,6 +214,10 @@ pub struct BackupReader<R> {
     pub audit_import: Option<AuditImport>,
     /// Needed if the file is an index.
     pub read_part: Option<ReadPart>,
+    /// Takes note of what is damaged. Without it, damage is an error.
+    pub losses: Option<Losses>,
+    /// Whether damage has made the rest of the file unreadable.
+    is_cut_off: bool,
     audit: AuditTotals,
     contents: BackupContents,
     cipher: BackupCipher,
@@ -220,6 +243,8 @@ impl<R: Read> BackupReader<R> {
             cluster,
             audit_import: None,
             read_part: None,
+            losses: None,
+            is_cut_off: false,
             audit: AuditTotals::default(),
             contents,
             cipher,
@@ -243,6 +268,10 @@ impl<R: Read> BackupReader<R> {
             plain = self.next_content()?;
         }
         if plain.is_empty() {
+            self.losses.as_mut().map_or(Ok(()), Losses::end)?;
+            if self.is_cut_off {
+                return Ok(None);
+            }
             return match self.fill(&mut [0]) {
                 Ok(()) => Err(FileError::Trailing(self.position)),
                 Err(FileError::Truncated(_)) => Ok(None),
@@ -251,6 +280,7 @@ impl<R: Read> BackupReader<R> {
         }
         // The record is authentic, so one that does not parse has an unknown table.
         let (group, rows) = parse(&plain).ok_or_else(|| FileError::Newer(self.backup.build.clone()))?;
+        self.losses.as_mut().map_or(Ok(()), |losses| losses.rows(group, &rows))?;
         rows.iter().for_each(|(key, row)| count(&mut self.contents, key, row));
         Ok(Some((group, rows)))
     }
@@ -271,12 +301,33 @@ impl<R: Read> BackupReader<R> {
         self.audit.add_to(report(self.backup.clone(), self.contents))
     }
 
-    /// Returns the next record, or the one in the part that it names.
+    /// Returns the next record that can be read, if damage is skipped.
     fn next_content(&mut self) -> Result<Bytes, FileError> {
+        loop {
+            let (position, result) = (self.position, self.next_record_or_part());
+            let (Err(error), Some(losses)) = (&result, &mut self.losses) else { return result };
+            match error {
+                FileError::LostPart(why) => losses.lose(why.clone()),
+                FileError::Damaged(at) if self.position > position => {
+                    losses.lose(format!("the record at byte {at} is damaged"))
+                }
+                FileError::Damaged(at) | FileError::Truncated(at) => {
+                    losses.lose(format!("everything from byte {at} on is unreadable"));
+                    self.is_cut_off = true;
+                    return Ok(Bytes::new());
+                }
+                _ => return result,
+            }
+            self.audit_import.iter_mut().for_each(AuditImport::skip);
+        }
+    }
+
+    /// Returns the next record, or the one in the part that it names.
+    fn next_record_or_part(&mut self) -> Result<Bytes, FileError> {
         let record = self.next_record()?;
         match (Part::decode(&record), &self.read_part) {
             (None, _) => Ok(record),
-            (Some(part), Some(read)) => read(&part).map_err(FileError::Part),
+            (Some(part), Some(read)) => read(&part),
             (Some(_), None) => Err(FileError::Part("a pipe does not bring its parts. Name its location".to_owned())),
         }
     }
@@ -294,9 +345,9 @@ impl<R: Read> BackupReader<R> {
         }
         let mut encrypted = vec![0; length];
         self.fill(&mut encrypted)?;
-        let plain = self.cipher.decrypt(&encrypted).map_err(|_| FileError::Damaged(self.position))?;
+        let start = self.position;
         self.position += (prefix.len() + length) as u64;
-        Ok(Bytes::from_owner(plain))
+        self.cipher.decrypt(&encrypted).map(Bytes::from_owner).map_err(|_| FileError::Damaged(start))
     }
 
     fn fill(&mut self, buffer: &mut [u8]) -> Result<(), FileError> {

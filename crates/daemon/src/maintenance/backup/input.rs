@@ -11,16 +11,17 @@ use tokio::runtime::Runtime;
 
 use bascule_api::admin::v1::Backup;
 use bascule_api::backup::BackupHeader;
+use bascule_backups::Cause;
 use bascule_backups::location::Location;
 use bascule_backups::names::{INDEX_END, Series};
 use bascule_backups::store::Store;
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 
 use crate::config::Settings;
-use crate::maintenance::backup::file::ReadPart;
-use crate::maintenance::backup::location;
+use crate::maintenance::backup::file::{FileError, ReadPart};
 use crate::process::error::{Error, file};
 use crate::process::system::{self, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
+use crate::services::backup_location;
 
 /// How far the clock of the node that made a backup may have been ahead.
 const CLOCK_DIFFERENCE_LIMIT_MS: u64 = 600_000;
@@ -111,7 +112,11 @@ impl Input {
         let place = Arc::clone(self.place.as_ref()?);
         Some(Box::new(move |part| {
             let part = part.clone();
-            place.wait(|store| Box::pin(async move { store.get_part(&part).await }))
+            let read = place.wait(|store| Box::pin(async move { Ok(store.get_part(&part).await) }));
+            read.map_err(FileError::Part)?.map_err(|error| match error.cause {
+                Cause::Lost => FileError::LostPart(error.text),
+                _ => FileError::Part(error.text),
+            })
         }))
     }
 }
@@ -136,7 +141,7 @@ impl Place {
         let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
         let spawn: Arc<dyn Spawn> =
             Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
-        let store = Arc::new(location::open(&location, settings, &(Arc::new(System) as _), Arc::clone(&spawn))?);
+        let store = Arc::new(backup_location::open(&location, settings, &(Arc::new(System) as _), Arc::clone(&spawn))?);
         Ok(Arc::new(Self { location, store, spawn, runtime: Some(runtime) }))
     }
 
@@ -147,7 +152,7 @@ impl Place {
     ) -> Result<T, String> {
         let ((done, result), work) = (mpsc::channel(), work(Arc::clone(&self.store)));
         self.spawn.spawn(TaskKind::Call, Box::pin(async move { drop(done.send(work.await)) }));
-        result.recv().map_err(|_| "the request was interrupted".to_owned())?.map_err(|error| error.0)
+        result.recv().map_err(|_| "the request was interrupted".to_owned())?.map_err(|error| error.text)
     }
 
     fn get(&self, name: &str) -> Result<Bytes, String> {

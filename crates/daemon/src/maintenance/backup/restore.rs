@@ -10,7 +10,7 @@ use bascule_keyring::ordering::OrderingSecrets;
 use bascule_statemachine::control::topology;
 use bytes::Bytes;
 
-use bascule_api::admin::v1::{Backup, BackupReport};
+use bascule_api::admin::v1::{Backup, BackupReport, Salvage};
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::provider::{KeyProvider, WrappedKey};
 use bascule_keyring::root_keys::RootKeys;
@@ -25,6 +25,7 @@ use bascule_routing::payload_crypto::key_context;
 use bascule_statemachine::control::restore::{change_ordering_secret, restored_row, root_wrapped_key};
 use bascule_statemachine::key::Key;
 use bascule_statemachine::ports::tables::{Batch, Tables};
+use bascule_statemachine::shard;
 use bascule_storage::raftlog::format::create_segment_log;
 
 use crate::config::Settings;
@@ -33,6 +34,7 @@ use crate::disk::data_dir::{self, DataDir, InitState, NodeIdentity};
 use crate::disk::databases::Databases;
 use crate::maintenance::backup::BackupSource;
 use crate::maintenance::backup::audit::AuditImport;
+use crate::maintenance::backup::losses::Losses;
 use crate::maintenance::backup::offline::{Reader, with_node};
 use crate::maintenance::init;
 use crate::process::error::Error;
@@ -40,20 +42,26 @@ use crate::process::system::System;
 use crate::trust::seal;
 
 /// Creates the data folder, keys and certificates, like `init`. A failure removes the files again.
-pub(super) fn restore(source: &BackupSource, settings: &Settings) -> Result<BackupReport, Error> {
+pub(super) fn restore(source: &BackupSource, settings: &Settings, skip_damaged: bool) -> Result<BackupReport, Error> {
     let settings = &init::prepare(settings, source.recovery_key()?)?;
     let folder = DataDir::create(&settings.node.data)?;
-    create_node(source, settings, &folder).inspect_err(|_| remove_created(settings))
+    create_node(source, settings, &folder, skip_damaged).inspect_err(|_| remove_created(settings))
 }
 
-fn create_node(source: &BackupSource, settings: &Settings, folder: &DataDir) -> Result<BackupReport, Error> {
+fn create_node(
+    source: &BackupSource,
+    settings: &Settings,
+    folder: &DataDir,
+    skip_damaged: bool,
+) -> Result<BackupReport, Error> {
     let (mut reader, root) = source.open(folder.path())?;
-    let identity = write_node(source, (&mut reader, &root), settings, folder)?;
+    reader.losses = skip_damaged.then(Losses::default);
+    let (identity, salvage) = write_node(source, (&mut reader, &root), settings, folder)?;
     data_dir::create_dir(settings.root_key.parent().unwrap_or(folder.path()))?;
     root.store(&settings.root_key, settings.seal())?;
     // The keys that were copied to `keys.folder` have the seal of one of the original's nodes.
     seal::files::rewrite(settings, &seal::files::scan(settings)?, settings.seal())?;
-    let mut report = reader.report();
+    let mut report = BackupReport { salvage, ..reader.report() };
     if settings.tls.keeps_operator_key() {
         report.context_file = init::context(settings)?.display().to_string();
     }
@@ -62,13 +70,13 @@ fn create_node(source: &BackupSource, settings: &Settings, folder: &DataDir) -> 
     Ok(report)
 }
 
-/// Writes the node keys, certificates and databases. Returns the identity without storing it.
+/// Writes the node keys, certificates and databases. Returns the identity without storing it, and what was lost.
 pub(super) fn write_node(
     source: &BackupSource,
     (reader, root): (&mut Reader, &RootKeys),
     settings: &Settings,
     folder: &DataDir,
-) -> Result<NodeIdentity, Error> {
+) -> Result<(NodeIdentity, Option<Salvage>), Error> {
     check_settings(&reader.backup, &settings.node).map_err(|why| source.error(why))?;
     let NodeConfig { id: node, groups, ref scope, .. } = settings.node;
     let identity =
@@ -79,10 +87,10 @@ pub(super) fn write_node(
         Some(AuditImport::new(&settings.audit.dir, &keys.cipher(identity.cluster, Arc::new(System))?));
     init::create_certificates(settings, identity.cluster, &System, &System)?;
     create_segment_log(&folder.log())?;
-    with_node(settings, (folder, &identity), root, async |node| {
+    let salvage = with_node(settings, (folder, &identity), root, async |node| {
         write_groups(source, (reader, root), settings, &node.databases, &OrderingSecrets::new(&keys.index)).await
     })?;
-    Ok(identity)
+    Ok((identity, salvage))
 }
 
 async fn write_groups(
@@ -91,7 +99,7 @@ async fn write_groups(
     settings: &Settings,
     databases: &Databases,
     secrets: &OrderingSecrets,
-) -> Result<(), Error> {
+) -> Result<Option<Salvage>, Error> {
     let address = settings.peers.address.clone().or(settings.listen.peer.map(|address| address.to_string()));
     let peer = Peer { address: address.unwrap_or_default(), zone: settings.node.zone.clone() };
     let applied = applied_state(settings.node.id, peer).map_err(|error| source.error(error))?;
@@ -111,11 +119,22 @@ async fn write_groups(
     }
     let cluster = topology::cluster(&*databases.tables.view(GroupId::CONTROL).map_err(disk_error)?);
     let shards = cluster.map_err(|error| source.error(error))?.map_or(0, |cluster| cluster.groups.len() as u32);
-    for group in (0..=shards.max(settings.node.groups)).map(GroupId) {
+    let shards = shards.max(settings.node.groups);
+    let mut salvage = reader.losses.take().and_then(|losses| losses.report(shards));
+    if let Some(Salvage { rebuilt_groups, dropped_payloads, .. }) = &mut salvage {
+        let began = reader.backup.creation_time.as_ref().and_then(bascule_api::time::millis).unwrap_or_default();
+        for group in rebuilt_groups.iter().copied().map(GroupId) {
+            // This creates a group of which nothing is left.
+            databases.tables.commit(group, Batch::default(), applied.clone()).map_err(disk_error)?;
+            let dropped = shard::salvage::rebuild(&*databases.tables, group, &applied, began);
+            *dropped_payloads += dropped.map_err(|error| source.error(format!("cannot rebuild {group}: {error}")))?;
+        }
+    }
+    for group in (0..=shards).map(GroupId) {
         databases.tables.flush(group).map_err(disk_error)?;
         start_log(LogStore::new(Arc::clone(&databases.log) as _, group), settings.node.id).await.map_err(disk_error)?;
     }
-    Ok(())
+    Ok(salvage)
 }
 
 /// Fails if the row holds a data key that `root` should unwrap but does not. Earlier root keys wrap some of them.

@@ -13,15 +13,16 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use bascule_backups::store::Store;
+use bascule_backups::unlisted::Unlisted;
 use bascule_model::ambient::TaskKind;
 use bascule_statemachine::ports::propose::Propose;
 
 use crate::config::Settings;
 use crate::maintenance::backup::create::BackupService;
-use crate::maintenance::backup::location;
 use crate::process::error::Error;
 use crate::process::runtimes::Runtimes;
 use crate::process::service_handle::ServiceHandle;
+use crate::services::backup_location;
 use run::Run;
 use state::ScheduleState;
 
@@ -34,7 +35,7 @@ const POLL: Duration = Duration::from_millis(500);
 /// Fails if the location cannot be opened.
 pub fn start(settings: &Settings, service: &BackupService, runtimes: &Runtimes) -> Result<ServiceHandle, Error> {
     let open = |state: &Arc<ScheduleState>| {
-        let store = location::open(&state.location, settings, &service.env.clock, runtimes.tasks())?;
+        let store = backup_location::open(&state.location, settings, &service.env.clock, runtimes.tasks())?;
         Ok::<_, Error>((service.clone(), Arc::clone(state), store))
     };
     let opened = service.schedule.as_ref().map(open).transpose()?;
@@ -48,7 +49,7 @@ pub fn start(settings: &Settings, service: &BackupService, runtimes: &Runtimes) 
 }
 
 async fn follow_timetable(service: &BackupService, state: &ScheduleState, store: &Store) {
-    let groups = &service.groups;
+    let (groups, mut unlisted, mut last_term) = (&service.groups, Unlisted::default(), 0);
     loop {
         tokio::time::sleep(POLL).await;
         let Some(term) = groups.control_term().filter(|_| state.is_due()) else { continue };
@@ -62,7 +63,11 @@ async fn follow_timetable(service: &BackupService, state: &ScheduleState, store:
                 tokio::time::sleep(POLL).await;
             }
         };
-        let run = Run { service, state, store, term, started };
+        if std::mem::replace(&mut last_term, term) != term {
+            // Another leader may have begun to delete them.
+            unlisted = Unlisted::default();
+        }
+        let run = Run { service, state, store, unlisted: &unlisted, term, started };
         tokio::select! {
             () = run.back_up() => {}
             () = deposed => tracing::info!("this node no longer leads, so the next leader makes the scheduled backup"),

@@ -16,6 +16,7 @@ use bascule_routing::payload_crypto::FrameBinding;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_statemachine::shard::payload_rows::{self, StoredPayload};
 use bascule_view::View;
+use bascule_view::keys::{EncryptionKey, KeyProblem};
 use bascule_view::store::ViewStore;
 
 use crate::config::{self, ConfigSources, Settings};
@@ -44,8 +45,17 @@ impl Drop for ScratchFolder {
     }
 }
 
-/// Verifies the backup, using a new folder inside `parent`. Also describes the gaps in its archives, if it has any.
-pub(super) fn verify(source: &mut BackupSource, parent: &Path) -> Result<(BackupReport, Option<String>), Error> {
+/// What was found in a backup that is not damaged.
+pub(super) struct Verification {
+    pub(super) report: BackupReport,
+    /// Describes the gaps in its archives.
+    pub(super) gaps: Option<String>,
+    /// Describes the payloads whose key should exist, but was not at hand.
+    pub(super) missing_keys: Option<String>,
+}
+
+/// Verifies the backup, using a new folder inside `parent`.
+pub(super) fn verify(source: &mut BackupSource, parent: &Path) -> Result<Verification, Error> {
     let parent = parent.canonicalize().map_err(file("found", parent))?;
     let scratch = ScratchFolder(parent.join(format!("bascule-verify-{}", KeyId::generate(&System)?)));
     data_dir::create_dir(&scratch.0)?;
@@ -54,7 +64,7 @@ pub(super) fn verify(source: &mut BackupSource, parent: &Path) -> Result<(Backup
     let folder = DataDir::create(&scratch.0.join(DATA))?;
     let (mut reader, root) = source.open(folder.path())?;
     let settings = seal::open(scratch_settings(source, &reader.backup, &scratch.0)?, source.recovery_key()?)?;
-    let identity = write_node(source, (&mut reader, &root), &settings, &folder)?;
+    let (identity, _) = write_node(source, (&mut reader, &root), &settings, &folder)?;
     folder.set_identity(&identity)?;
     with_node(&settings, (&folder, &identity), &root, async |node| {
         let OfflineNode { databases, env, meter, runtimes } = node;
@@ -94,13 +104,13 @@ async fn read_back(
     folder: &DataDir,
     node: &OfflineNode,
     (bootstrap, services): (&Bootstrap, &BaseServices),
-) -> Result<(BackupReport, Option<String>), Error> {
+) -> Result<Verification, Error> {
     let index = services.leaders.barrier().await.map_err(|error| source.error(error))?;
     let view = services.view_store.reached_within(index, VIEW_LIMIT_MS).await;
     let view = view.ok_or_else(|| source.error("the temporary node did not load the configuration in time"))?;
     let (mut reader, _) = source.open(folder.path())?;
     let may_lack_keys = reader.backup.incomplete_groups.iter().any(|group| group.id == GroupId::CONTROL.0);
-    let mut check = PayloadCheck { bootstrap, view: &view, may_lack_keys, decrypted: 0, without_key: 0 };
+    let mut check = PayloadCheck { bootstrap, view: &view, may_lack_keys, decrypted: 0, without_key: 0, missing: None };
     while let Some((group, rows)) = reader.read().map_err(|error| source.error(error))? {
         let stored = node.databases.rows.view(group).map_err(|error| source.error(error))?;
         for (key, row) in rows.iter().filter(|_| group != GroupId::CONTROL) {
@@ -119,7 +129,13 @@ async fn read_back(
     let gaps = NodeGaps::read(&node.databases.tables, &|| true).map_err(|error| source.error(error))?;
     let missing_archived_events = Some(gaps.events()).filter(|events| *events > 0);
     let report = BackupReport { decrypted_payloads, payloads_without_key, missing_archived_events, ..reader.report() };
-    Ok((report, gaps.describe(Some(&*view))))
+    let missing_keys = check.missing.map(|(count, why)| {
+        format!(
+            "{count} of its payloads cannot be decrypted: {why}. No backup holds customer-managed keys, so provide them \
+             with `--set keys.folder=DIR` or `--set keys.providers=FILE`. `--allow-missing-keys` accepts that they are missing"
+        )
+    });
+    Ok(Verification { report, gaps: gaps.describe(Some(&*view)), missing_keys })
 }
 
 /// Decrypts payloads and counts the results.
@@ -130,6 +146,8 @@ struct PayloadCheck<'a> {
     may_lack_keys: bool,
     decrypted: u64,
     without_key: u64,
+    /// How many of those lack a key that is enabled, and the first reason.
+    missing: Option<(u64, String)>,
 }
 
 impl PayloadCheck<'_> {
@@ -141,7 +159,13 @@ impl PayloadCheck<'_> {
         };
         match self.bootstrap.payload_crypto.decrypt_bytes(self.view, binding.ok_or("it is malformed")?, frame).await {
             Ok(_) => self.decrypted += 1,
-            Err(PayloadCryptoError::CustomerKey { .. }) => self.without_key += 1,
+            Err(PayloadCryptoError::CustomerKey(error)) => {
+                self.without_key += 1;
+                let is_enabled = |key: &Arc<EncryptionKey>| key.name == error.key && key.check_enabled().is_ok();
+                if error.problem == KeyProblem::Unavailable || self.view.keys.all().any(is_enabled) {
+                    self.missing.get_or_insert((0, error.message)).0 += 1;
+                }
+            }
             Err(PayloadCryptoError::NoKey) if self.may_lack_keys => self.without_key += 1,
             Err(error) => return Err(error.to_string()),
         }

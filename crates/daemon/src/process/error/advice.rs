@@ -55,6 +55,7 @@ impl Error {
             Self::NothingToLend { .. } => {
                 "Correct the variables, or remove the setting; see docs/guides/aws-targets.md"
             }
+            Self::BackupTrust { .. } => "Correct `backup.ca_file` or `AWS_CA_BUNDLE`",
             Self::BackupCredentials { .. } => "Set `backup.credentials_file`; see docs/operate/backup.md",
             Self::SecretExposed { .. } => "Replace the secret if another user may have read it",
             Self::Egress(_) => "Correct the ranges",

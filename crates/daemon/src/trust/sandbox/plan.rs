@@ -70,14 +70,14 @@ fn readable(settings: &Settings, config_file: Option<&Path>, providers: &[Provid
     let optional = [&settings.delivery.roots, &settings.key_providers, &trusted].into_iter().flatten();
     let optional = optional.chain(settings.console.secret_file()).chain(&settings.admin_token_file);
     let optional = optional.chain(settings.proxy.as_ref().and_then(|proxy| proxy.login_file.as_ref()));
-    let optional = optional.chain(&settings.backup.credentials_file);
+    let optional = optional.chain(&settings.backup.credentials_file).chain(&settings.backup.ca_file);
     let of_listeners = tls.listeners().flat_map(|(_, files)| [&files.chain, &files.key]);
     let optional = optional.chain(settings.sealing.files()).chain(of_listeners);
     let files = [&tls.certificate, &tls.key, &tls.authorities].into_iter().chain(&tls.crls).chain(optional);
     let files = files.map(PathBuf::as_path).chain(config_file).chain(providers.iter().flat_map(ProviderConfig::files));
     let mut paths: Vec<PathBuf> = files.chain([Path::new("/etc/resolv.conf")]).flat_map(folders_of).collect();
     if providers.iter().any(ProviderConfig::uses_role)
-        || settings.backup.uses_role()
+        || settings.backup.uses_bucket()
         || !settings.delivery.lend_aws_credentials.is_empty()
     {
         paths.extend(key_providers::aws_variables().files().iter().map(PathBuf::as_path).flat_map(folders_of));

@@ -241,6 +241,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     (Feature::ScheduleAttributes, ON_REQUEST),
     (Feature::ScheduleSpellings, ON_REQUEST),
     (Feature::ScheduledBackups, ON_REQUEST),
+    (Feature::BackupFindings, NOT_VISIBLE),
     (
         Feature::SharedBodies,
         &[behavior(

@@ -11,6 +11,7 @@ mod moves;
 mod naive;
 mod pages;
 mod replay;
+mod salvage;
 mod slots;
 mod table;
 mod usage;

@@ -9,12 +9,14 @@ use futures_util::future::try_join_all;
 
 use bascule_api::backup::BackupHeader;
 use bascule_backups::cuts::Cutter;
+use bascule_backups::inspection::{Inspection, inspect};
 use bascule_backups::limits::CONCURRENT_LIMIT_PARTS;
 use bascule_backups::names::Series;
 use bascule_backups::part::Part;
-use bascule_backups::record::BackupRecord;
-use bascule_backups::retention;
+use bascule_backups::record::{BackupRecord, Findings};
+use bascule_backups::retention::{self, Remains, Retention};
 use bascule_backups::store::Store;
+use bascule_backups::unlisted::Unlisted;
 use bascule_backups::upload::Upload;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_model::time::Millis;
@@ -33,6 +35,8 @@ pub(super) struct Run<'a> {
     pub(super) service: &'a BackupService,
     pub(super) state: &'a ScheduleState,
     pub(super) store: &'a Store,
+    /// What earlier attempts in this term have stored.
+    pub(super) unlisted: &'a Unlisted,
     pub(super) term: u64,
     /// A time at which this node led, so that everything from its successors is newer.
     pub(super) started: Millis,
@@ -51,52 +55,63 @@ impl Run<'_> {
     async fn attempt(&self) -> Result<(), String> {
         let (series, level) = self.state.series().ok_or("the node is stopping")?;
         // A location that cannot be reached must not cost a snapshot, which delays writes.
-        let (earlier_key, mut earlier) = self.newest(&series).await?;
+        let (earlier_key, earlier) = self.newest(&series).await?;
+        let mut earlier = inspect(self.store, &series, earlier, self.started).await.map_err(|error| error.text)?;
+        let found: Vec<String> = earlier.damaged.iter().map(|part| part.name.clone()).collect();
+        let mut findings = self.state.findings();
+        findings.add_damage(&found, &[], self.started);
         // Otherwise each attempt that breaks off would leave more behind. A failure shows again at the end.
-        let _ = self.prune(&series, self.state.keep, self.started).await;
-        let captured = self.service.capture(level, BTreeSet::new()).await;
-        let (mut capture, writer, mut index) = captured.map_err(|refusal| refusal.message)?;
-        if earlier_key != wrapping_key(&index) {
-            // A removed node knows the keys of the parts from before the last rotation.
-            earlier.clear();
+        let pruned = self.prune(&series, self.state.keep, &findings).await;
+        if !found.is_empty() {
+            // The status must show the damage also if this attempt fails.
+            let findings = Some(pruned.into_iter().fold(findings.clone(), Findings::with_remains));
+            self.record(|old| BackupRecord { findings, ..old }).await?;
         }
-        let (began, entropy) = (capture.began, Arc::clone(&self.service.env.entropy));
-        let upload = Upload::start(self.store, &series, (began, earlier), entropy).await.map_err(|error| error.0)?;
+        let captured = self.service.capture(level, BTreeSet::new()).await;
+        let (mut capture, writer, header) = captured.map_err(|refusal| refusal.message)?;
+        let (began, root_key) = (capture.began, wrapping_key(&header));
+        if earlier_key != root_key {
+            // A removed node knows the keys of the parts from before the last rotation.
+            earlier = Inspection::default();
+        }
+        self.unlisted.begin(root_key, began);
+        let entropy = Arc::clone(&self.service.env.entropy);
+        let upload = Upload::start((self.store, &series), began, (earlier, self.unlisted), entropy);
         let (parts, mut writer) = self.save_parts(&mut capture, writer, &upload).await?;
+        let size_bytes = parts.iter().map(|part| part.stored_bytes).sum();
+        let mut index = writer.restart_as_index(size_bytes).map_err(|error| error.to_string())?;
         for part in &parts {
             index.extend(writer.encrypt(part.encode()).map_err(|error| error.to_string())?);
         }
         let (last, report) = writer.finish().map_err(|error| error.to_string())?;
         index.extend(last);
-        let name = upload.finish(&parts, index.into()).await.map_err(|error| error.0)?;
+        let name = upload.finish(&parts, index.into()).await.map_err(|error| error.text)?;
         capture.succeeded(&report);
         drop(capture);
         for gap in &report.audit_gaps {
             tracing::warn!(gap, "a scheduled backup may lack audit records");
         }
-        let (verified, size_bytes) = (self.state.location.join(&name), parts.iter().map(|it| it.stored_bytes).sum());
-        let sent_bytes = upload.sent_bytes();
+        let (verified, sent_bytes) = (self.state.location.join(&name), upload.sent_bytes());
         let (verified_ms, recovery_key_id) = (began.0, report.backup.and_then(|backup| backup.recovery_key_id));
-        self.record(|_| BackupRecord {
-            verified,
-            verified_ms,
-            size_bytes,
-            sent_bytes,
-            recovery_key_id,
-            ..Default::default()
-        })
-        .await?;
-        let pruned = self.prune(&series, self.state.keep - 1, self.started).await;
-        pruned.map_err(|why| format!("it is complete, but older ones cannot be deleted: {why}"))
+        findings.add_damage(&[], &parts, self.started);
+        let record =
+            BackupRecord { verified, verified_ms, size_bytes, sent_bytes, recovery_key_id, ..Default::default() };
+        self.record(|_| BackupRecord { findings: Some(findings.clone()), ..record }).await?;
+        let pruned = self.prune(&series, self.state.keep - 1, &findings).await;
+        let remains = pruned.map_err(|why| format!("it is complete, but older ones cannot be deleted: {why}"))?;
+        match findings.clone().with_remains(remains) {
+            same if same == findings => Ok(()),
+            changed => self.record(|old| BackupRecord { findings: Some(changed), ..old }).await,
+        }
     }
 
     /// Returns the root key and the parts of the newest backup. If that cannot be decrypted, the next is a full one.
     async fn newest(&self, series: &Series) -> Result<(Option<String>, Vec<Part>), String> {
-        let all = self.store.list("").await.map_err(|error| error.0)?;
+        let all = self.store.list("").await.map_err(|error| error.text)?;
         let Some(name) = all.keys().rfind(|name| series.has_index(name) && **name <= series.index(self.started)) else {
             return Ok(Default::default());
         };
-        let index = self.store.get(name).await.map_err(|error| error.0)?;
+        let index = self.store.get(name).await.map_err(|error| error.text)?;
         Ok((wrapping_key(&index), self.read_index(&index).unwrap_or_default()))
     }
 
@@ -105,9 +120,15 @@ impl Run<'_> {
         reader.parts().map_err(|error| error.to_string())
     }
 
-    async fn prune(&self, series: &Series, keep: usize, before: Millis) -> Result<(), String> {
+    async fn prune(&self, series: &Series, keep: usize, findings: &Findings) -> Result<Remains, String> {
         let read = |index: Bytes| self.read_index(&index);
-        retention::prune(self.store, series, (keep, before), &read).await.map_err(|error| error.0)
+        let rule = Retention {
+            keep,
+            before: self.started,
+            unlisted: self.unlisted.names(),
+            damaged: findings.damaged.clone(),
+        };
+        retention::prune(self.store, series, rule, &read).await.map_err(|error| error.text)
     }
 
     async fn save_parts(
@@ -132,7 +153,7 @@ impl Run<'_> {
             (cutter, writer, records) = self.service.blocking(encode).await.map_err(|refusal| refusal.message)?;
             if is_last || records.len() >= CONCURRENT_LIMIT_PARTS {
                 let saves: Vec<_> = records.drain(..).map(|plain| upload.save(plain)).collect();
-                parts.extend(try_join_all(saves).await.map_err(|error| error.0)?);
+                parts.extend(try_join_all(saves).await.map_err(|error| error.text)?);
             }
             if is_last {
                 return Ok((parts, writer));

@@ -5,10 +5,10 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
 
-use bascule_api::admin::v1::ScheduledBackups;
+use bascule_api::admin::v1::{BackupDamage, ScheduledBackups};
 use bascule_backups::location::Location;
 use bascule_backups::names::Series;
-use bascule_backups::record::BackupRecord;
+use bascule_backups::record::{BackupRecord, Findings};
 use bascule_backups::timetable::Timetable;
 use bascule_keyring::mac::IndexKey;
 use bascule_model::ambient::Clock;
@@ -79,6 +79,11 @@ impl ScheduleState {
         );
         gauge("bascule_backup_overdue", "1 if no backup has been verified for two intervals.", |it| it.overdue.into());
         gauge("bascule_backup_failed", "1 if the last scheduled backup failed.", |it| (!it.failure.is_empty()).into());
+        gauge(
+            "bascule_backup_damaged",
+            "1 for a day after a backup has found damaged parts, and while a kept backup lists one.",
+            |it| it.damage.is_some().into(),
+        );
         Some(state)
     }
 
@@ -121,7 +126,11 @@ impl ScheduleState {
         if record.verified == self.location.join(&own) {
             return record;
         }
-        BackupRecord { verified: String::new(), verified_ms: 0, size_bytes: 0, sent_bytes: 0, ..record }
+        BackupRecord { verified: String::new(), verified_ms: 0, size_bytes: 0, sent_bytes: 0, findings: None, ..record }
+    }
+
+    pub(super) fn findings(&self) -> Findings {
+        self.view().and_then(|view| self.record(&view).findings).unwrap_or_default()
     }
 
     pub(super) fn is_due(&self) -> bool {
@@ -140,7 +149,16 @@ impl ScheduleState {
         let record = self.record(&view);
         let verified = time(record.verified_ms);
         let is_running = time(record.progress_ms).is_some_and(|reported| now.since(reported) < PROGRESS_LIMIT_MS);
+        let findings = record.findings.clone().unwrap_or_default();
         Some(ScheduledBackups {
+            damage: findings.has_damage(now).then(|| BackupDamage {
+                found_time: time(findings.damage_ms).map(bascule_api::time::timestamp),
+                parts: findings.damage_parts,
+                spoiled_backups: findings.spoiled_backups,
+                newest_spoiled: findings.newest_spoiled.clone(),
+            }),
+            locked_objects: findings.locked_objects,
+            refusal: (findings.locked_objects > 0).then_some(findings.refusal),
             failure: self.failure(&view, &record),
             location: self.location.to_string(),
             last_verified: record.verified,
@@ -169,7 +187,9 @@ impl ScheduleState {
         let views = self.views.upgrade().ok_or("the node is stopping")?;
         let view = views.current();
         let account = view.cluster.as_ref().ok_or("the cluster is not initialized")?.scope.account();
-        let (spec, create) = (codec::encode(&change(self.record(&view))), view.resource(KIND, account, KIND).is_none());
+        let mut record = change(self.record(&view));
+        record.findings.take_if(|_| !view.has(Feature::BackupFindings));
+        let (spec, create) = (codec::encode(&record), view.resource(KIND, account, KIND).is_none());
         let put =
             PutResource { kind: KIND.to_owned(), name: KIND.to_owned(), spec, create, limit: 1, ..Default::default() };
         let command = Command { account: account.number(), kind: Some(Kind::PutResource(put)), ..Command::default() };

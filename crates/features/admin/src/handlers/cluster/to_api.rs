@@ -76,6 +76,7 @@ pub(super) fn cluster(
         ending_certificates: Vec::new(),
         accepts_old_keys: None,
         backups: None,
+        local_key_count: view.keys.local_count() as u64,
         down_links: Vec::new(),
         time_ahead_seconds: 0,
         growth: super::growth::describe(view),
