@@ -48,5 +48,5 @@ pub use copy_reader::CopyReader;
 pub use log_folder::{Extent, LogFolder, LogId, Part, Place, Source};
 pub use portable::PortableSegment;
 pub use queue::Health;
-pub use stopped::{Inspection, LogState, StoppedLogs, inspect};
+pub use stopped::{Inspection, LogState, OwnLog, StoppedLogs, inspect};
 pub use store::{AuditStore, Options};

@@ -212,19 +212,34 @@ impl StoppedLogs {
 pub struct Inspection {
     /// The number of segments that were read.
     pub segments: u64,
-    /// Describes each damaged one.
+    /// Describes each damaged one, and each log that is missing.
     pub damage: Vec<String>,
     /// Whether all were read.
     pub is_complete: bool,
+    /// The node's own logs whose last segment could be read.
+    pub logs: Vec<OwnLog>,
+}
+
+/// How far one of a node's own logs reaches.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct OwnLog {
+    /// Which one it is.
+    pub log: Log,
+    /// The number of records ever written.
+    pub size: u64,
+    /// The indexes before which records may have been lost.
+    pub gaps: Vec<u64>,
 }
 
 /// Reads a node's logs and copies for as long as `may_continue`. Changes nothing, and works while the node runs.
+/// Only a node that has not started yet may have no logs at all.
 ///
 /// # Errors
 /// Fails if a folder cannot be read.
 pub fn inspect(
     dir: &Path,
     node: NodeId,
+    has_started: bool,
     cipher: &AtRestCipher,
     may_continue: &dyn Fn() -> bool,
 ) -> io::Result<Inspection> {
@@ -237,16 +252,17 @@ pub fn inspect(
             })?;
         io::Result::Ok(())
     };
-    let (mut damage, mut missing) = (Vec::new(), Vec::new());
+    let (mut damage, mut missing, mut logs) = (Vec::new(), Vec::new(), Vec::new());
     for log in Log::ALL {
-        let folder = with_expiry(dir, LogId { node, log }, cipher)?;
+        let (folder, last) = with_expiry(dir, LogId { node, log }, cipher)?;
+        logs.extend(last.map(|last| OwnLog { log, size: last.tree.size(), gaps: last.progress.gaps() }));
         scrub(&folder)?;
         if folder.extent()?.is_none() {
             missing.push(format!("`{}` is missing or empty", dir.join(log.name()).display()));
         }
         if !folder.damage().is_empty() {
             // A running node may have deleted expired segments meanwhile.
-            let first = with_expiry(dir, folder.id, cipher)?.extent()?.map_or(0, |extent| extent.first);
+            let first = with_expiry(dir, folder.id, cipher)?.0.extent()?.map_or(0, |extent| extent.first);
             folder.damage.lock().retain(|segment, _| *segment >= first);
         }
         damage.extend(folder.damage());
@@ -255,21 +271,22 @@ pub fn inspect(
         scrub(&copy)?;
         damage.extend(copy.damage());
     }
-    // A node that has never started has no files at all.
-    if missing.len() < Log::ALL.len() {
+    if has_started || missing.len() < Log::ALL.len() {
         damage.extend(missing);
     }
-    Ok(Inspection { damage, ..found })
+    Ok(Inspection { damage, logs, ..found })
 }
 
-/// Returns a log whose extent starts where its last segment says, so that a lost oldest segment is noticed.
-fn with_expiry(dir: &Path, id: LogId, cipher: &AtRestCipher) -> io::Result<LogFolder> {
+/// Returns a log whose extent starts where its last segment says, so that a lost oldest segment is noticed. Also
+/// returns that last segment, if it can be read.
+fn with_expiry(dir: &Path, id: LogId, cipher: &AtRestCipher) -> io::Result<(LogFolder, Option<OpenSegment>)> {
     let mut folder = StoppedLog::read(dir, id, cipher)?.folder;
     if let Some(extent) = folder.extent()?
         && let Ok(Some(open)) =
             read_blocks(&folder.files, FileName::Segment(extent.end.segment), &folder.load(extent.end.segment)?)
     {
         folder.role = Role::Stopped(Some(Extent { first: open.progress.first, ..extent }));
+        return Ok((folder, Some(open)));
     }
-    Ok(folder)
+    Ok((folder, None))
 }

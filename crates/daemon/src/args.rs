@@ -206,8 +206,8 @@ pub struct Doctor {
     /// Exit with a non-zero code if any check has this severity or worse.
     #[arg(long, value_name = "VERDICT", default_value = "fail")]
     pub fail_on: FailOn,
-    /// Warn if a certificate expires within this time, for example 30d [default: 30d, or a third of the certificate's
-    /// lifetime if that is shorter].
+    /// Warn if a certificate or revocation list expires within this time, for example 30d [default: 30d, or a third of
+    /// its lifetime if that is shorter; at least 1d for a list, and 365d for the cluster's CA].
     #[arg(long, value_name = "SPAN", value_parser = forms::parse_duration)]
     pub cert_expiry: Option<i64>,
 }

@@ -131,6 +131,10 @@ pub const SYNC_IMPLAUSIBLE_US: u64 = 10;
 pub const INODES_WANTED_COUNT: u64 = 10_000;
 /// `doctor` fails below this many free inodes.
 pub const INODES_MIN_COUNT: u64 = 100;
+/// `doctor` warns if a folder of keys or certificates has less free space.
+pub const KEYS_FREE_MIN_BYTES: u64 = 1024 * 1024;
+/// `doctor` warns if systemd-timesyncd has not reached a time server for this long.
+pub const CLOCK_SYNC_LIMIT_MS: u64 = 86_400_000;
 /// File descriptors that a node needs in addition to one per connection.
 pub const OPEN_FILES_SPARE_COUNT: u64 = 1_024;
 /// The earliest plausible system time: the start of 2026.
@@ -145,8 +149,6 @@ pub const HANDSHAKE_LIMIT_NAMES: usize = 16;
 pub const HANDSHAKE_LIMIT_MS: u64 = 5_000;
 /// How often a node that has never had peers checks for them.
 pub const PEERS_POLL_MS: u64 = 500;
-/// Maximum number of peers that `doctor` probes.
-pub const SEEDS_LIMIT_COUNT: usize = 8;
 /// Timeout for probing one peer.
 pub const SEED_LIMIT_MS: u64 = 2_000;
 /// `doctor` warns if two nodes' clocks differ by more than this.

@@ -8,6 +8,7 @@ pub mod admin;
 pub mod admin_access;
 pub mod audit_anchors;
 pub mod audit_bus;
+pub mod audit_losses;
 pub mod backup_location;
 pub mod base;
 pub mod bootstrap;

@@ -90,6 +90,21 @@ pub fn parse_crl(pem: &str) -> Result<CrlInfo, Error> {
     Ok(CrlInfo { number, until_unix_s: list.next_update().ok_or_else(bad)?.timestamp(), revoked })
 }
 
+/// Returns when each revocation list in a PEM string was issued and when it expires, in seconds since the Unix epoch.
+///
+/// # Errors
+/// Fails if a list is malformed, or has no next update time.
+pub fn crl_periods(pem: &str) -> Result<Vec<(i64, i64)>, Error> {
+    let bad = || Error::BadPem { what: "revocation list" };
+    let mut periods = Vec::new();
+    for der in CertificateRevocationListDer::pem_slice_iter(pem.as_bytes()) {
+        let der = der.map_err(|_| bad())?;
+        let (_, list) = CertificateRevocationList::from_der(der.as_ref()).map_err(|_| bad())?;
+        periods.push((list.last_update().timestamp(), list.next_update().ok_or_else(bad)?.timestamp()));
+    }
+    Ok(periods)
+}
+
 /// The issuer, serial number and identity of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuance {

@@ -90,11 +90,20 @@ impl ProviderConfig {
         matches!(self.kind, KindConfig::Kms(KmsConfig { identity: IdentityConfig::Role(_), .. }))
     }
 
+    /// The file with the CAs that verify the provider's server.
+    #[must_use]
+    pub fn ca_file(&self) -> Option<&Path> {
+        match &self.kind {
+            KindConfig::Kms(config) => config.endpoint.ca_file.as_deref(),
+            KindConfig::Vault(config) => config.endpoint.ca_file.as_deref(),
+            KindConfig::Pkcs11(_) => None,
+        }
+    }
+
     /// The files that the provider's settings name.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
         let other = match &self.kind {
-            KindConfig::Kms(config) => config.endpoint.ca_file.as_deref(),
-            KindConfig::Vault(config) => config.endpoint.ca_file.as_deref(),
+            KindConfig::Kms(_) | KindConfig::Vault(_) => self.ca_file(),
             KindConfig::Pkcs11(config) => Some(config.module.as_path()),
         };
         other.into_iter().chain(self.credentials_file())

@@ -123,7 +123,7 @@ fn set_aside(dir: &TempDir) -> usize {
 }
 
 fn damage(dir: &TempDir) -> Vec<String> {
-    inspect(dir.path(), ID.node, &cipher(1), &|| true).unwrap().damage
+    inspect(dir.path(), ID.node, true, &cipher(1), &|| true).unwrap().damage
 }
 
 #[tokio::test]

@@ -4,11 +4,13 @@
 //! Out: one finding per check, in report order.
 //! Never: accesses a file, clock or socket, or prints file contents, keys or configuration lines.
 
+mod access;
 mod archives;
 mod audit_files;
 mod backups;
 mod cluster_settings;
 mod disk;
+mod expiry;
 mod host;
 mod node;
 mod peers;
@@ -26,8 +28,7 @@ use crate::doctor::readings::{ConfigReadings, LockHolder, Readings};
 /// Command-line options that affect the checks.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CheckOptions {
-    /// How long before a certificate expires to warn. `None` means 30 days or a third of its lifetime, whichever is
-    /// shorter.
+    /// How long before a certificate or revocation list expires to warn. `None` leaves that to its lifetime.
     pub expiry_seconds: Option<i64>,
 }
 
@@ -40,8 +41,10 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
             findings.extend(node::all(node));
             findings.extend(disk::all(&node.disk, node.election_min_ms));
             findings.push(disk::audit(node.audit_disk.as_ref(), node.election_min_ms));
-            findings.push(audit_files::evaluate(&node.audit_files));
-            findings.push(stored::evaluate(&node.stored));
+            findings.push(disk::others(&node.other_disks));
+            findings.extend([audit_files::evaluate(&node.audit_files), audit_files::losses(&node.audit_losses)]);
+            findings.push(access::evaluate(&node.access));
+            findings.extend([stored::evaluate(&node.stored), stored::scrub(node.scrubs)]);
             findings.push(archives::evaluate(&node.archive_gaps));
             findings.push(cluster_settings::evaluate(&node.cluster_settings));
             findings.extend([seal::evaluate(&node.seal), seal::recovery_key(node.recovery_key_id.as_deref())]);
@@ -62,7 +65,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 29] = [
+const NODE_CHECKS: [Check; 33] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -70,13 +73,17 @@ const NODE_CHECKS: [Check; 29] = [
     Check::DiskSpace,
     Check::Inodes,
     Check::AuditDisk,
+    Check::OtherDisks,
     Check::AuditFiles,
+    Check::AuditLosses,
     Check::KeyFiles,
+    Check::FileAccess,
     Check::Seal,
     Check::RecoveryKey,
     Check::BackupLocation,
     Check::RootKey,
     Check::StoredData,
+    Check::Scrub,
     Check::Archives,
     Check::ClusterSettings,
     Check::Certificates,

@@ -51,8 +51,12 @@ pub enum Check {
     Inodes,
     /// The disk of the audit logs.
     AuditDisk,
+    /// The disks of the other folders that must outlast a power cut.
+    OtherDisks,
     /// Whether the audit logs and the copies of others are intact.
     AuditFiles,
+    /// Whether the audit logs have lost records that nobody has acknowledged.
+    AuditLosses,
     /// The limit on open files.
     OpenFiles,
     /// Whether the system time is plausible.
@@ -61,6 +65,8 @@ pub enum Check {
     ClockSync,
     /// The modes and owners of key files.
     KeyFiles,
+    /// Whether other users can change the node's files and folders, or read the private ones.
+    FileAccess,
     /// Whether a copy of the disk would reveal the keys.
     Seal,
     /// Whether backups are encrypted to a recovery key.
@@ -71,6 +77,8 @@ pub enum Check {
     RootKey,
     /// Whether the databases are intact, belong to this node, and are consistent with each other.
     StoredData,
+    /// Whether the node looks for damage before the data is needed.
+    Scrub,
     /// Whether every event that an archive counts is stored.
     Archives,
     /// Whether the cluster has the security settings of a new one.
@@ -111,7 +119,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 40] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -120,16 +128,20 @@ impl Check {
         Self::DiskSpace,
         Self::Inodes,
         Self::AuditDisk,
+        Self::OtherDisks,
         Self::AuditFiles,
+        Self::AuditLosses,
         Self::OpenFiles,
         Self::Clock,
         Self::ClockSync,
         Self::KeyFiles,
+        Self::FileAccess,
         Self::Seal,
         Self::RecoveryKey,
         Self::BackupLocation,
         Self::RootKey,
         Self::StoredData,
+        Self::Scrub,
         Self::Archives,
         Self::ClusterSettings,
         Self::Certificates,
@@ -162,16 +174,20 @@ impl Check {
             Self::DiskSpace => "disk_space",
             Self::Inodes => "inodes",
             Self::AuditDisk => "audit_disk",
+            Self::OtherDisks => "other_disks",
             Self::AuditFiles => "audit_files",
+            Self::AuditLosses => "audit_losses",
             Self::OpenFiles => "open_files",
             Self::Clock => "clock",
             Self::ClockSync => "clock_sync",
             Self::KeyFiles => "key_files",
+            Self::FileAccess => "file_access",
             Self::Seal => "seal",
             Self::RecoveryKey => "recovery_key",
             Self::BackupLocation => "backup_location",
             Self::RootKey => "root_key",
             Self::StoredData => "stored_data",
+            Self::Scrub => "scrub",
             Self::Archives => "archives",
             Self::ClusterSettings => "cluster_settings",
             Self::Certificates => "certificates",
@@ -208,6 +224,10 @@ impl Check {
             Self::Inodes => "the databases constantly create and delete files",
             Self::AuditDisk => "a node that cannot write its audit logs refuses calls",
             Self::AuditFiles => "records in a damaged audit segment cannot be found or verified",
+            Self::OtherDisks => "keys, certificates, backups and moved data must outlast a power cut too",
+            Self::AuditLosses => "someone may have erased audit records to hide what they did",
+            Self::FileAccess => "whoever can change these files or their folders can replace keys, CAs and settings",
+            Self::Scrub => "without the scrub, damage is found only when the data is needed",
             Self::OpenFiles => "each connection and each database file needs a file descriptor",
             Self::Clock => "certificates, signatures, schedules and retention depend on the system time",
             Self::ClockSync => "an unsynchronized clock drifts by seconds a day, until certificates are rejected",

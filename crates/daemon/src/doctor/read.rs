@@ -4,19 +4,23 @@
 //! Out: readings, each either a value or the reason why it is unavailable.
 //! Never: evaluates a reading, takes a lock, retains a key, or changes files other than its own temporary probes.
 
+pub mod access;
 pub mod archives;
 pub mod audit_files;
+mod audit_losses;
 mod cluster_settings;
 mod control_state;
 pub mod disk;
 pub mod folder;
 pub mod host;
+pub mod paths;
 pub mod peers;
 pub mod ports;
 pub mod sandbox;
 pub mod seal;
 pub mod stored;
 pub mod trust;
+mod users;
 
 use std::fs::File;
 use std::io::Read;
@@ -33,31 +37,32 @@ use crate::services::backup_location;
 
 /// Collects all readings.
 pub fn read(configuration: ConfigReadings, settings: Option<&Settings>, env: &Env) -> Readings {
-    let node = settings.map(|settings| node(settings, env));
-    let running = match node.as_ref().map(|node| node.folder.holder) {
-        Some(LockHolder::Process(id)) => Some(id),
-        _ => None,
-    };
-    let host = host::read(running, &*env.clock);
+    let node = settings.map(|settings| node(settings, configuration.file.as_deref(), env));
+    let host = host::read(node.as_ref().map_or(LockHolder::Unlocked, |node| node.folder.holder), &*env.clock);
     Readings { configuration, host, node }
 }
 
-fn node(settings: &Settings, env: &Env) -> NodeReadings {
+fn node(settings: &Settings, config_file: Option<&Path>, env: &Env) -> NodeReadings {
     let (settings, seal) = &seal::read(settings);
     let folder = folder::read(settings);
     let ports = ports::read(settings.listen);
     let root_key = folder::root_key(settings, &folder.state, env);
     let stored = stored::read(settings, &folder, &root_key, env);
+    let audit_files = audit_files::read(settings, &root_key, env);
     NodeReadings {
         disk: disk::read(&settings.node.data, settings.space),
         audit_disk: (!settings.audit.dir.starts_with(&settings.node.data))
             .then(|| disk::read(&settings.audit.dir, settings.space)),
-        audit_files: audit_files::read(settings, &root_key, env),
+        other_disks: disk::others(settings),
+        audit_losses: audit_losses::read(settings, &folder, &stored, &audit_files, env),
+        audit_files,
+        access: access::read(settings, config_file),
         log_folder: folder::log(settings),
         keys: folder::keys(settings),
         archive_gaps: archives::read(settings, &folder, &stored, env),
         cluster_settings: cluster_settings::read(settings, &folder, &stored, env),
         stored,
+        scrubs: settings.scrub.bytes_per_second > 0,
         seal: seal.clone(),
         recovery_key_id: settings.recovery_key.map(|key| key.id()),
         backup_location: settings.backup.location.as_ref().map(|it| backup_location::test(it, settings)),

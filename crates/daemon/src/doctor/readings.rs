@@ -41,6 +41,8 @@ pub struct SandboxReadings {
     pub missing: Option<String>,
     /// Whether a daemon is running without a seccomp filter.
     pub runs_unfiltered: bool,
+    /// A folder that the daemon may write to, and that holds the system's programs or settings.
+    pub writable_system: Option<PathBuf>,
 }
 
 /// A resource limit; `None` means unlimited.
@@ -80,8 +82,14 @@ pub struct NodeReadings {
     pub disk: DiskReadings,
     /// The disk of `audit.dir`, if that is outside the data folder.
     pub audit_disk: Option<DiskReadings>,
+    /// The disks of the other folders that must be durable.
+    pub other_disks: Vec<(DiskUse, DiskReadings)>,
     /// The audit logs, and the copies of others.
     pub audit_files: Observation<bascule_audit_store::Inspection>,
+    /// The names of the losses of audit records that nobody has acknowledged.
+    pub audit_losses: Observation<Vec<String>>,
+    /// Who can use the files and folders that the node relies on.
+    pub access: Vec<Observation<PathAccess>>,
     /// The key files.
     pub keys: Vec<KeyFile>,
     /// Their seal.
@@ -94,6 +102,8 @@ pub struct NodeReadings {
     pub root_key: Observation<RootKeyMatch>,
     /// Whether a node can start from the databases.
     pub stored: Observation<DatabaseHealth>,
+    /// Whether the scrub is on.
+    pub scrubs: bool,
     /// A description of the events that archives lack, if any.
     pub archive_gaps: Observation<Option<String>>,
     /// The cluster's security settings that are off: the flag of each, and what is possible without it.
@@ -181,6 +191,47 @@ pub struct FileAccess {
     pub group: u32,
 }
 
+/// How a node relies on a path, from least to most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PathUse {
+    /// It is a folder or link on the way to another path.
+    Passed,
+    /// The node believes its content.
+    Trusted,
+    /// Its content is also confidential.
+    Private,
+}
+
+/// Who, apart from root and the daemon's user, has access to a file or folder.
+#[derive(Debug, Clone)]
+pub struct PathAccess {
+    /// The path, without links before its last part.
+    pub path: PathBuf,
+    /// How the node relies on it.
+    pub used: PathUse,
+    /// Permission bits.
+    pub mode: u32,
+    /// Whether it is a folder.
+    pub is_folder: bool,
+    /// Whether it is mounted read-only.
+    pub is_read_only: bool,
+    /// Its owner, if that is another user.
+    pub other_owner: Option<u32>,
+    /// The other users and groups that it names, with their rights as in a mode's last digit.
+    pub shared_with: Vec<(String, u32)>,
+}
+
+/// What a folder outside the data folder's own disk holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DiskUse {
+    /// Keys or certificates.
+    Keys,
+    /// A part of the data that was moved, or the output of log targets.
+    Data,
+    /// Backups.
+    Backups,
+}
+
 /// The holder of a data folder's lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockHolder {
@@ -262,8 +313,8 @@ pub struct TlsReadings {
     pub listener: Observation<Result<(), String>>,
     /// The certificate files.
     pub files: Vec<CertFile>,
-    /// The earliest expiry of any revocation list.
-    pub lists_until_unix_s: Option<i64>,
+    /// The files of revocation lists.
+    pub lists: Vec<ListFile>,
     /// Whether the node can renew certificates from the cluster CA. The outer error means that this could not be
     /// checked.
     pub renewal: Observation<Result<(), String>>,
@@ -284,6 +335,17 @@ pub struct CertFile {
     pub bundle: bool,
     /// The parsed certificates, or the reason why the file cannot be read.
     pub facts: Observation<Vec<CertInfo>>,
+}
+
+/// The revocation lists of one file.
+#[derive(Debug, Clone)]
+pub struct ListFile {
+    /// The file's path.
+    pub path: PathBuf,
+    /// Whether the cluster signs it. Clients can connect even after such a list has expired.
+    pub is_own: bool,
+    /// When each list was issued and when it expires, in seconds since the Unix epoch.
+    pub periods: Observation<Vec<(i64, i64)>>,
 }
 
 /// Readings about peers.

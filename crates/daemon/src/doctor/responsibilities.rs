@@ -33,12 +33,17 @@ enum Evidence {
 
 /// Each responsibility's owner, stable name, description and evidence.
 const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
-    (Bascule, "encrypted_data", "Encrypts stored events and settings under the root key", Checks(&[Check::RootKey])),
+    (
+        Bascule,
+        "encrypted_data",
+        "Encrypts the events and settings in its data folder under the root key",
+        Checks(&[Check::RootKey]),
+    ),
     (
         Bascule,
         "intact_data",
         "Keeps acknowledged writes, and detects damage to them",
-        Checks(&[Check::StoredData, Check::Archives]),
+        Checks(&[Check::StoredData, Check::Scrub, Check::Archives]),
     ),
     (
         Bascule,
@@ -48,7 +53,7 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
     ),
     (Bascule, "peer_tls", "Authenticates the nodes to each other", Checks(&[Check::PeerCertificate, Check::Peers])),
     (Bascule, "renewal", "Renews the cluster's own certificates", Checks(&[Check::CertificateRenewal])),
-    (Bascule, "audit_log", "Keeps an intact record of calls", Checks(&[Check::AuditFiles])),
+    (Bascule, "audit_log", "Keeps an intact record of calls", Checks(&[Check::AuditFiles, Check::AuditLosses])),
     (
         Bascule,
         "process",
@@ -65,16 +70,16 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
         Operator,
         "key_files",
         "Keep keys and data closed to other users of the machine",
-        Checks(&[Check::KeyFiles, Check::DataFolder]),
+        Checks(&[Check::KeyFiles, Check::FileAccess, Check::DataFolder]),
     ),
     (Operator, "seal", "Seal the key files, and set a recovery key", Checks(&[Check::Seal, Check::RecoveryKey])),
-    (Operator, "settings", "Keep the cluster's security settings on", Checks(&[Check::ClusterSettings])),
+    (Operator, "settings", "Keep the security settings of a new cluster on", Checks(&[Check::ClusterSettings])),
     (Operator, "swap", "Keep keys out of swap", Checks(&[Check::Swap])),
     (
         Operator,
         "disks",
         "Provide disks that keep synced data and have room",
-        Checks(&[Check::FileSystem, Check::DiskSpace, Check::Inodes]),
+        Checks(&[Check::FileSystem, Check::DiskSpace, Check::Inodes, Check::AuditDisk, Check::OtherDisks]),
     ),
     (Operator, "time", "Keep the clocks right", Checks(&[Check::Clock, Check::ClockSync, Check::PeerClocks])),
     (
@@ -148,18 +153,18 @@ const RESPONSIBILITIES: &[(Party, &str, &str, Evidence)] = &[
 
 /// One responsibility on this node.
 #[derive(Debug, Serialize)]
-struct Assessment {
+pub(super) struct Assessment {
     owner: Party,
-    name: &'static str,
+    pub(super) name: &'static str,
     description: &'static str,
     /// A check's status, or `not_checkable`.
-    status: &'static str,
-    checks: Vec<&'static str>,
+    pub(super) status: &'static str,
+    pub(super) checks: Vec<&'static str>,
     /// What the checks that did not pass have found, or where to look.
     notes: Vec<String>,
 }
 
-fn assess(report: &DoctorReport) -> Vec<Assessment> {
+pub(super) fn assess(report: &DoctorReport) -> Vec<Assessment> {
     let assess = |(owner, name, description, evidence): &(Party, &'static str, &'static str, Evidence)| {
         let (status, checks, notes) = match evidence {
             ByHand(advice) => ("not_checkable", Vec::new(), vec![(*advice).to_owned()]),

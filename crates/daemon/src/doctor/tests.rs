@@ -1,5 +1,8 @@
 //! Table tests: each case breaks one reading and expects the matching check to report it.
 
+mod claims;
+mod files;
+
 use std::path::{Path, PathBuf};
 
 use bascule_audit_store::Inspection;
@@ -9,9 +12,9 @@ use bascule_pki::inventory::CertInfo;
 use super::checks::evaluate;
 use super::finding::{Check, CheckResult};
 use super::readings::{
-    BindResult, CertFile, DataDirReadings, DataDirState, DatabaseHealth, DiskReadings, FileAccess, HostReadings,
-    KeyFile, LockHolder, LogDirReadings, NodeReadings, Observation, PeerProbe, PeerReadings, PortReadings,
-    ProbeResponse, Readings, RootKeyMatch, TlsReadings,
+    BindResult, CertFile, DataDirReadings, DataDirState, DatabaseHealth, DiskReadings, DiskUse, FileAccess,
+    HostReadings, KeyFile, ListFile, LockHolder, LogDirReadings, NodeReadings, Observation, PathAccess, PathUse,
+    PeerProbe, PeerReadings, PortReadings, ProbeResponse, Readings, RootKeyMatch, TlsReadings,
 };
 use super::*;
 use crate::config::forms::parse_duration;
@@ -69,7 +72,11 @@ fn node() -> NodeReadings {
         },
         log_folder: None,
         audit_disk: None,
-        audit_files: Ok(Inspection { segments: 2, damage: Vec::new(), is_complete: true }),
+        other_disks: Vec::new(),
+        audit_files: Ok(Inspection { segments: 2, is_complete: true, ..Inspection::default() }),
+        audit_losses: Ok(Vec::new()),
+        access: vec![Ok(path(PathUse::Private, 0o600))],
+        scrubs: true,
         disk: DiskReadings {
             at: "/var/lib/bascule".into(),
             kind: Ok(0xEF53),
@@ -99,7 +106,7 @@ fn node() -> NodeReadings {
                 chain("server's certificate", "/etc/bascule/pki/server.pem", 364),
                 chain("client CA", "/etc/bascule/pki/authority.pem", 3_649),
             ],
-            lists_until_unix_s: None,
+            lists: Vec::new(),
             renewal: Ok(Ok(())),
             targets: Ok(()),
             handshakes: Ok(vec![("localhost".to_owned(), Ok(())), ("127.0.0.1".to_owned(), Ok(()))]),
@@ -117,6 +124,16 @@ fn node() -> NodeReadings {
         connections: 4_096,
         election_min_ms: 500,
     }
+}
+
+fn path(used: PathUse, mode: u32) -> PathAccess {
+    let (path, shared_with) = ("/etc/bascule/a".into(), Vec::new());
+    PathAccess { path, used, mode, is_folder: false, is_read_only: false, other_owner: None, shared_with }
+}
+
+fn list(is_own: bool, from_hours: i64, to_hours: i64) -> Vec<ListFile> {
+    let period = (NOW_S + from_hours * 3_600, NOW_S + to_hours * 3_600);
+    vec![ListFile { path: "list.pem".into(), is_own, periods: Ok(vec![period]) }]
 }
 
 fn seed(node: u64, clock_ahead_ms: i64) -> PeerProbe {
@@ -162,9 +179,10 @@ fn audit_files_are_ok_only_if_all_were_read() {
         (2, 0, true, CheckStatus::Ok, "all 2 segments"),
         (2, 0, false, CheckStatus::Skipped, "time limit"),
         (0, 0, true, CheckStatus::Skipped, "no audit files"),
+        (0, 2, true, CheckStatus::Fail, "has run before"),
         (9, 4, false, CheckStatus::Fail, "4 of 9"),
     ] {
-        let files = Inspection { segments, damage: vec!["a".to_owned(); damaged], is_complete };
+        let files = Inspection { segments, damage: vec!["a".to_owned(); damaged], is_complete, logs: Vec::new() };
         check(Check::AuditFiles, status, seen, of_node(move |node| node.audit_files = Ok(files)));
     }
 }
@@ -194,6 +212,32 @@ fn separate_audit_disk_is_checked() {
 }
 
 #[test]
+fn other_disks_are_judged_by_what_they_hold() {
+    use CheckStatus::{Ok as Well, Skipped, Warn};
+    use DiskUse::{Backups, Data, Keys};
+    type Change = fn(&mut DiskReadings);
+    let rows: [(DiskUse, CheckStatus, &str, Change); 12] = [
+        (Keys, Well, "durable", |_| {}),
+        (Keys, Warn, "tmpfs", |disk| disk.kind = Ok(0x0102_1994)),
+        (Keys, Well, "durable", |disk| (disk.kind, disk.read_only) = (Ok(0x0102_1994), true)),
+        (Keys, Warn, "read-only", |disk| disk.read_only = true),
+        (Keys, Well, "durable", |disk| disk.bytes = Ok((GIB, 100 * GIB))),
+        (Keys, Warn, "are free", |disk| disk.bytes = Ok((0, GIB))),
+        (Keys, Warn, "inodes", |disk| disk.inodes = Ok((9, 1_000))),
+        (Data, Warn, "nfs", |disk| disk.kind = Ok(0x6969)),
+        (Data, Skipped, "denied", |disk| disk.kind = Err("denied".to_owned())),
+        (Backups, Well, "durable", |disk| disk.kind = Ok(0x6969)),
+        (Backups, Warn, "overlay", |disk| disk.kind = Ok(0x794C_7630)),
+        (Backups, Warn, "are free", |disk| disk.bytes = Ok((GIB, 100 * GIB))),
+    ];
+    for (used, status, words, change) in rows {
+        let mut disk = node().disk;
+        change(&mut disk);
+        check(Check::OtherDisks, status, words, of_node(|node| node.other_disks = vec![(used, disk)]));
+    }
+}
+
+#[test]
 fn every_check_is_reported_once_in_order() {
     let told: Vec<Check> = report(|_| {}).findings.iter().map(|finding| finding.check).collect();
     assert_eq!(told, Check::ALL);
@@ -219,7 +263,7 @@ fn host_problems_are_reported() {
         (Check::OpenFiles, Skipped, "no", |host| host.open_files_limit = Err("no".to_owned())),
         (Check::Clock, Well, "2026-11-23", |_| {}),
         (Check::Clock, Fail, "1970-01-01", |host| host.wall = Millis(0)),
-        (Check::ClockSync, Warn, "not synchronized the clock yet", |host| host.synchronised = Ok(false)),
+        (Check::ClockSync, Warn, "not synchronized the clock", |host| host.synchronised = Ok(false)),
         (Check::ClockSync, Skipped, "no", |host| host.synchronised = Err("no".to_owned())),
         (Check::CoreDumps, Well, "disabled", |_| {}),
         (Check::CoreDumps, Warn, "no size limit", |host| host.core_limit_bytes = Ok(None)),
@@ -359,7 +403,7 @@ fn stored_data_problems_are_reported() {
     let rows = [
         (Skipped, "runs on it", Err("a basculed runs on it".to_owned())),
         (Well, "every row was read", whole(&[], true)),
-        (Well, "before the time limit", whole(&[], false)),
+        (Skipped, "before the time limit", whole(&[], false)),
         (Well, "unsynced data: `a.log` from byte 9 on, zeros;", whole(&["`a.log` from byte 9 on, zeros"], true)),
         (Fail, "byte 7 of `b.log`", Ok(DatabaseHealth::Damaged("missing at byte 7 of `b.log`".to_owned()))),
     ];
@@ -372,7 +416,7 @@ fn stored_data_problems_are_reported() {
 fn certificates_are_judged() {
     use CheckStatus::{Fail, Ok as Well, Skipped, Warn};
     type Change = fn(&mut TlsReadings);
-    let rows: [(Check, CheckStatus, &str, Change); 21] = [
+    let rows: [(Check, CheckStatus, &str, Change); 26] = [
         (Check::Certificates, Well, "revocation lists are usable", |_| {}),
         (Check::TargetTrust, Well, "targets are usable", |_| {}),
         (Check::TargetTrust, Fail, "no authority", |trust| trust.targets = Err("no authority".to_owned())),
@@ -396,7 +440,12 @@ fn certificates_are_judged() {
         }),
         (Check::CertificateExpiry, Fail, "expired or", |trust| trust.files[0].facts = Ok(vec![facts(-9, -1)])),
         (Check::CertificateExpiry, Fail, "not yet valid", |trust| trust.files[0].facts = Ok(vec![facts(1, 99)])),
-        (Check::CertificateExpiry, Fail, "revocation list", |trust| trust.lists_until_unix_s = Some(NOW_S - 1)),
+        (Check::CertificateExpiry, Fail, "revocation list", |trust| trust.lists = list(false, -9, -1)),
+        (Check::CertificateExpiry, Warn, "revocation list", |trust| trust.lists = list(true, -9, -1)),
+        (Check::CertificateExpiry, Warn, "revocation list", |trust| trust.lists = list(false, 0, 23)),
+        (Check::CertificateExpiry, Warn, "revocation list", |trust| trust.lists = list(false, -120, 48)),
+        (Check::CertificateExpiry, Well, "revocation list", |trust| trust.lists = list(false, -24, 144)),
+        (Check::CertificateExpiry, Skipped, "denied", |trust| trust.files[0].facts = Err("denied".to_owned())),
         (Check::CertificateExpiry, Skipped, "no certificates exist yet", |trust| trust.files.clear()),
         (Check::CertificateExpiry, Warn, "out of date: client CA", |trust| {
             trust.files[1].facts = Ok(vec![facts(-3_290, 360)])

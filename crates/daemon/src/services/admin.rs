@@ -61,6 +61,7 @@ pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<
 fn router(admin: Admin) -> Router {
     Router::new()
         .route("/archives", get(archives))
+        .route("/audit", get(audit_losses))
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(|State(admin): State<Admin>| async move { ready(admin.readiness.check()) }))
         .route("/readyz/active", get(|State(admin): State<Admin>| async move { ready(admin.readiness.check_active()) }))
@@ -94,6 +95,7 @@ async fn count(
 ) -> Response {
     let name = match request.uri().path() {
         "/archives" => "GetArchiveGaps",
+        "/audit" => "GetAuditLosses",
         "/healthz" => "GetHealth",
         "/readyz" | "/readyz/active" => "GetReadiness",
         "/metrics" => "GetMetrics",
@@ -131,6 +133,14 @@ async fn archives(State(admin): State<Admin>) -> Response {
         Some(text) => (StatusCode::CONFLICT, format!("{text}\n")).into_response(),
         None if gaps.is_complete => "no gaps\n".into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node has not finished its check\n").into_response(),
+    }
+}
+
+/// Lists the losses of this node's audit logs that nobody has acknowledged, for `basculed doctor`.
+async fn audit_losses(State(admin): State<Admin>) -> Response {
+    match admin.readiness.audit_losses() {
+        Some(losses) => losses.into_iter().map(|name| name + "\n").collect::<String>().into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response(),
     }
 }
 
@@ -206,6 +216,7 @@ mod tests {
             ("/readyz/active", "503", "the node is starting\n"),
             ("/metrics", "200", ""),
             ("/archives", "503", "the node is starting\n"),
+            ("/audit", "503", "the node is starting\n"),
             ("/revoked/4a01", "503", "the node is starting\n"),
             ("/revoked/client", "400", "invalid serial number\n"),
             (KEYS_PATH, "503", "the node is not serving\n"),

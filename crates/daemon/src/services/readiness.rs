@@ -3,8 +3,10 @@
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use bascule_audit::reader::{LogHead, LogReader};
 use bascule_audit::record::Log;
 use bascule_audit::recorder::{Priority, Recorder};
+use bascule_audit_store::OwnLog;
 use bascule_model::ambient::Clock;
 use bascule_ports::cluster::NearLimit;
 use bascule_replication::groups::Groups;
@@ -13,6 +15,7 @@ use bascule_targets::role_tokens::TokenIssuer;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
+use crate::services::audit_losses;
 use crate::services::base::BaseServices;
 
 /// Why a node is not ready, unless its start gives a more specific reason.
@@ -37,6 +40,7 @@ struct ReadinessInputs {
     view_store: Weak<ViewStore>,
     token_issuer: Option<Weak<TokenIssuer>>,
     recorder: Arc<dyn Recorder>,
+    audit_logs: Arc<dyn LogReader>,
     clock: Arc<dyn Clock>,
     /// What the watchdog has found.
     hang: Option<String>,
@@ -61,8 +65,17 @@ impl Readiness {
         let (groups, view_store) = (Arc::downgrade(&services.groups), Arc::downgrade(&services.view_store));
         let token_issuer = services.token_issuer.as_ref().map(Arc::downgrade);
         let recorder = Arc::clone(&services.audit.store) as _;
-        let watched =
-            ReadinessInputs { groups, view_store, token_issuer, recorder, clock, hang: None, near_limits: Vec::new() };
+        let audit_logs = Arc::clone(&services.audit.store) as _;
+        let watched = ReadinessInputs {
+            groups,
+            view_store,
+            token_issuer,
+            recorder,
+            audit_logs,
+            clock,
+            hang: None,
+            near_limits: Vec::new(),
+        };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (LifecyclePhase::Serving, Some(watched));
     }
 
@@ -104,6 +117,17 @@ impl Readiness {
     /// Returns the current view, from the end of startup until the node stops.
     pub fn view(&self) -> Option<Arc<View>> {
         Some(self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.view_store.upgrade()?.current())
+    }
+
+    /// Returns the unacknowledged losses of this node's audit logs, from the end of startup until the node stops.
+    pub fn audit_losses(&self) -> Option<Vec<String>> {
+        let (view, node) = (self.view()?, self.groups()?.node());
+        let reader = Arc::clone(&self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.audit_logs);
+        let logs = Log::ALL.map(|log| {
+            let LogHead { size, gaps, .. } = reader.head(log);
+            OwnLog { log, size, gaps }
+        });
+        Some(audit_losses::unacknowledged(&view, node, &logs))
     }
 
     /// Returns the issuer of role tokens, if the node has one, from the end of startup until it stops.

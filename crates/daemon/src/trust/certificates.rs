@@ -93,12 +93,6 @@ pub fn files(tls: &TlsConfig) -> Vec<PathBuf> {
     names.map(|name| tls.folder.join(name)).collect()
 }
 
-/// Returns the keys in the certificate directory that a node can run without.
-#[must_use]
-pub fn spare_keys(folder: &Path) -> [PathBuf; 2] {
-    [AUTHORITY_KEY, OPERATOR_KEY].map(|name| folder.join(name))
-}
-
 /// SPIFFE ids of the first administrator.
 ///
 /// # Errors

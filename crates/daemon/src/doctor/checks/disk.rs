@@ -1,11 +1,16 @@
-//! Checks the data disk: file system type, sync latency and free space.
+//! Checks the node's disks: file system type, sync latency and free space.
 
 use bascule_statemachine::ports::disk_space::DiskPressure;
 
 use crate::doctor::checks::bytes;
 use crate::doctor::finding::{Check, CheckResult, CheckStatus};
-use crate::doctor::readings::DiskReadings;
-use crate::limits::{INODES_MIN_COUNT, INODES_WANTED_COUNT, SYNC_BAD_US, SYNC_GOOD_US, SYNC_IMPLAUSIBLE_US};
+use crate::doctor::readings::{DiskReadings, DiskUse};
+use crate::limits::{
+    INODES_MIN_COUNT, INODES_WANTED_COUNT, KEYS_FREE_MIN_BYTES, SYNC_BAD_US, SYNC_GOOD_US, SYNC_IMPLAUSIBLE_US,
+};
+
+const IGNORED_SYNCS: &str =
+    "syncs are implausibly fast: make sure that no virtual disk cache or preloaded library ignores them";
 
 /// The durability of a file system type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -50,9 +55,50 @@ pub fn audit(disk: Option<&DiskReadings>, election_min_ms: u64) -> CheckResult {
     if let Err(why) = &disk.syncs_us {
         return CheckResult::fail(CHECK, why, "free some space, or give the daemon's user access to `audit.dir`");
     }
-    let problems = all(disk, election_min_ms).into_iter().filter(|result| result.status >= CheckStatus::Warn);
+    let problems = all(disk, election_min_ms).into_iter().filter(|result| result.status != CheckStatus::Ok);
     let worst = problems.max_by_key(|result| result.status).unwrap_or_else(|| space(disk));
     CheckResult { check: CHECK, advice: worst.advice.replace("node.data", "audit.dir"), ..worst }
+}
+
+/// Checks the folders of keys, moved data and backups. They only need to be durable, writable and not full.
+pub fn others(disks: &[(DiskUse, DiskReadings)]) -> CheckResult {
+    const CHECK: Check = Check::OtherDisks;
+    let mut problems: Vec<String> = disks.iter().filter_map(|(used, disk)| other_problem(*used, disk)).collect();
+    problems.dedup();
+    if !problems.is_empty() {
+        return CheckResult::warn(CHECK, problems.join("; "), "put these folders on a persistent disk with free space");
+    }
+    match disks.iter().find_map(|(_, disk)| disk.kind.as_ref().and(disk.bytes.as_ref()).err()) {
+        Some(why) => CheckResult::skipped(CHECK, why),
+        None => CheckResult::ok(CHECK, format!("{} folders are on durable disks that have room", disks.len())),
+    }
+}
+
+fn other_problem(used: DiskUse, disk: &DiskReadings) -> Option<String> {
+    let (at, magic) = (disk.at.display(), *disk.kind.as_ref().ok()?);
+    let Some((_, name, worth)) = KINDS.iter().find(|(number, ..)| *number == magic) else {
+        return Some(format!("`{at}` has an unknown file system type ({magic:#x})"));
+    };
+    match (worth, used) {
+        // systemd and Kubernetes supply a key in this way at each start.
+        (FsDurability::Volatile, DiskUse::Keys) if disk.read_only => return None,
+        (FsDurability::Durable, _) | (FsDurability::Remote, DiskUse::Backups) => {}
+        _ => return Some(format!("`{at}` is {name}")),
+    }
+    if disk.read_only {
+        return Some(format!("`{at}` is mounted read-only"));
+    }
+    let (free, all) = *disk.bytes.as_ref().ok()?;
+    let is_low = match used {
+        DiskUse::Keys => free < KEYS_FREE_MIN_BYTES,
+        DiskUse::Data | DiskUse::Backups => {
+            !matches!(disk.limits.classify(free, all, DiskPressure::Ample).stage, DiskPressure::Ample)
+        }
+    };
+    if is_low {
+        return Some(format!("only {} are free at `{at}`", bytes(free)));
+    }
+    (inodes(disk).status == CheckStatus::Fail).then(|| format!("`{at}` has almost no free inodes"))
 }
 
 fn kind(disk: &DiskReadings) -> CheckResult {
@@ -76,6 +122,9 @@ fn kind(disk: &DiskReadings) -> CheckResult {
     };
     let seen = format!("`{at}` is {name}");
     match worth {
+        FsDurability::Durable if ignores_syncs(disk) => {
+            CheckResult::warn(CHECK, format!("{seen}, but its syncs take no time"), IGNORED_SYNCS)
+        }
         FsDurability::Durable => CheckResult::ok(CHECK, seen),
         FsDurability::Volatile => {
             let advice = "put `node.data` on a persistent disk: data on this file system is lost on power-off or when \
@@ -125,12 +174,16 @@ fn syncs(disk: &DiskReadings, election_min_ms: u64) -> CheckResult {
              cache";
         return CheckResult::warn(CHECK, seen, advice);
     }
-    if median < SYNC_IMPLAUSIBLE_US {
-        let advice =
-            "syncs are implausibly fast: make sure that no virtual disk cache or preloaded library ignores them";
-        return CheckResult::warn(CHECK, seen, advice);
+    if ignores_syncs(disk) {
+        return CheckResult::warn(CHECK, seen, IGNORED_SYNCS);
     }
     CheckResult::ok(CHECK, seen)
+}
+
+/// Whether most syncs are too fast to have reached a disk.
+fn ignores_syncs(disk: &DiskReadings) -> bool {
+    let syncs = disk.syncs_us.as_deref().unwrap_or_default();
+    syncs.iter().filter(|us| **us < SYNC_IMPLAUSIBLE_US).count() > syncs.len() / 2
 }
 
 fn millis(us: u64) -> String {

@@ -44,10 +44,10 @@ fn clock(host: &HostReadings) -> CheckResult {
 fn clock_sync(host: &HostReadings) -> CheckResult {
     const CHECK: Check = Check::ClockSync;
     match &host.synchronised {
-        Ok(true) => CheckResult::ok(CHECK, "systemd-timesyncd has synchronized the clock since boot"),
+        Ok(true) => CheckResult::ok(CHECK, "systemd-timesyncd has synchronized the clock in the last day"),
         Ok(false) => CheckResult::warn(
             CHECK,
-            "systemd-timesyncd is running but has not synchronized the clock yet",
+            "systemd-timesyncd is running but has not synchronized the clock in the last day",
             "run `timedatectl timesync-status`: the time servers may be unreachable",
         ),
         Err(why) => CheckResult::skipped(CHECK, why),

@@ -85,6 +85,9 @@ fn clocks(peers: &PeerReadings) -> CheckResult {
     match ahead_ms.unsigned_abs() {
         off if off > CLOCK_OFF_FAIL_MS => CheckResult::fail(CHECK, seen, advice),
         off if off > CLOCK_OFF_WARN_MS => CheckResult::warn(CHECK, seen, advice),
+        _ if heard.clone().count() < seeds.len() => {
+            CheckResult::skipped(CHECK, format!("not all peers answered; {seen}"))
+        }
         _ => CheckResult::ok(CHECK, seen),
     }
 }

@@ -20,7 +20,14 @@ pub fn evaluate(seen: &SandboxReadings) -> CheckResult {
             "the running daemon has no seccomp filter",
             "restart it with this build and these settings",
         ),
-        (_, None) => CheckResult::ok(CHECK, "enabled, and the kernel has Landlock and seccomp"),
+        (_, None) => match &seen.writable_system {
+            Some(folder) => CheckResult::warn(
+                CHECK,
+                format!("the daemon may write to all of `{}`", folder.display()),
+                "name a narrower folder in `sandbox.write_paths`, or give the node's files a folder of their own",
+            ),
+            None => CheckResult::ok(CHECK, "enabled, and the kernel has Landlock and seccomp"),
+        },
     }
 }
 
@@ -38,7 +45,8 @@ mod tests {
             (SandboxMode::Strict, true, false, CheckStatus::Fail),
             (SandboxMode::Off, false, false, CheckStatus::Warn),
         ] {
-            let seen = SandboxReadings { mode, missing: missing.then(String::new), runs_unfiltered };
+            let seen =
+                SandboxReadings { mode, missing: missing.then(String::new), runs_unfiltered, writable_system: None };
             assert_eq!(evaluate(&seen).status, expected, "{seen:?}");
         }
     }

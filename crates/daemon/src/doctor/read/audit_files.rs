@@ -27,6 +27,7 @@ fn read_files(settings: &Settings, env: &Env) -> Result<Inspection, Error> {
     let root = RootKeys::load(&settings.root_key, data, settings.seal(), Arc::clone(&env.entropy))?;
     let cipher = NodeKeys::load(data, identity.cluster, &root)?.cipher(identity.cluster, Arc::clone(&env.entropy))?;
     let began = env.clock.boot();
-    inspect(dir, identity.node, &cipher, &|| env.clock.boot().since(began) < READ_THROUGH_LIMIT_MS)
+    let has_started = identity.begun == identity.begun.started();
+    inspect(dir, identity.node, has_started, &cipher, &|| env.clock.boot().since(began) < READ_THROUGH_LIMIT_MS)
         .map_err(file("read", dir))
 }

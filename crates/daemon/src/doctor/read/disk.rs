@@ -1,14 +1,17 @@
-//! Inspects the disk of the data folder, which may not exist yet, and measures its sync latency.
+//! Inspects the disks of the node's folders, which may not exist yet, and measures their sync latency.
 
 use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rustix::fs::{StatVfsMountFlags, statfs, statvfs};
 
+use crate::config::Settings;
 use crate::config::space::SpaceThresholds;
 use crate::disk::data_dir;
-use crate::doctor::readings::DiskReadings;
+use crate::doctor::read::paths;
+use crate::doctor::readings::{DiskReadings, DiskUse};
 use crate::limits::{PROBE_LIMIT_MS, PROBE_LIMIT_SYNCS, PROBE_WRITE_BYTES};
 use crate::process::system::{self, System};
 
@@ -17,13 +20,32 @@ const HANG_LIMIT: Duration = Duration::from_secs(5);
 
 /// Inspects the disk that contains `data`.
 pub fn read(data: &Path, limits: SpaceThresholds) -> DiskReadings {
-    let at = nearest_existing(data);
+    let disk = describe(nearest_existing(data), limits);
+    let folder = disk.at.clone();
+    let syncs = system::within(HANG_LIMIT, move || probe(&folder, &System)).map(Option::unwrap_or_default);
+    let syncs_us = syncs.map_err(|error| format!("cannot write in `{}`: {error}", disk.at.display()));
+    DiskReadings { syncs_us, ..disk }
+}
+
+/// Inspects the disks of the other folders whose content must outlast a power cut. Writes nothing to them.
+pub fn others(settings: &Settings) -> Vec<(DiskUse, DiskReadings)> {
+    let data = &settings.node.data;
+    let device = |path: &Path| path.metadata().ok().map(|facts| facts.dev());
+    let moved = paths::entries(data).filter(|part| part.exists() && device(part) != device(data));
+    let keys = [&settings.root_key, &settings.key_folder, &settings.tls.folder];
+    let mut folders = keys.map(|path| (DiskUse::Keys, path.clone())).to_vec();
+    folders.extend(moved.chain(settings.delivery.log_folder.clone()).map(|path| (DiskUse::Data, path)));
+    folders.extend(settings.backup.folder().map(|path| (DiskUse::Backups, path.clone())));
+    // A link can lead to another disk.
+    let inspect = |path: PathBuf| describe(nearest_existing(&path.canonicalize().unwrap_or(path)), settings.space);
+    folders.into_iter().map(|(used, path)| (used, inspect(path))).collect()
+}
+
+fn describe(at: PathBuf, limits: SpaceThresholds) -> DiskReadings {
     let failed = |error: rustix::io::Errno| format!("cannot inspect `{}`: {error}", at.display());
     let counts = statvfs(&at).map_err(failed);
     // The magic number has 32 bits, although the field's type varies by platform.
     let kind = statfs(&at).map(|seen| (seen.f_type as u64) & 0xFFFF_FFFF).map_err(failed);
-    let folder = at.clone();
-    let syncs = system::within(HANG_LIMIT, move || probe(&folder, &System)).map(Option::unwrap_or_default);
     DiskReadings {
         kind,
         read_only: counts.as_ref().is_ok_and(|seen| seen.f_flag.contains(StatVfsMountFlags::RDONLY)),
@@ -33,7 +55,7 @@ pub fn read(data: &Path, limits: SpaceThresholds) -> DiskReadings {
         }),
         limits,
         inodes: counts.map(|seen| (seen.f_favail, seen.f_files)),
-        syncs_us: syncs.map_err(|error| format!("cannot write in `{}`: {error}", at.display())),
+        syncs_us: Err("the syncs were not measured".to_owned()),
         at,
     }
 }

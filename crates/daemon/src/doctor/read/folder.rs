@@ -1,6 +1,7 @@
 //! Inspects the data folder and key files without taking the directory lock, so that a daemon can start at the same
 //! time.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -14,6 +15,7 @@ use bascule_keyring::root_keys::RootKeys;
 
 use crate::config::Settings;
 use crate::disk::{data_dir, removal};
+use crate::doctor::read::paths::{self, Content};
 use crate::doctor::read::{error_chain, text_of};
 use crate::doctor::readings::{
     DataDirReadings, DataDirState, FileAccess, KeyFile, LockHolder, LogDirReadings, Observation, RootKeyMatch,
@@ -21,7 +23,7 @@ use crate::doctor::readings::{
 use crate::process::error::Error;
 use crate::process::system::Env;
 use crate::services::bootstrap;
-use crate::trust::{certificates, node_settings};
+use crate::trust::node_settings;
 
 const PERMISSION_BITS: u32 = 0o7777;
 
@@ -112,21 +114,19 @@ pub fn log(settings: &Settings) -> Option<LogDirReadings> {
     })
 }
 
-/// Inspects every key file that the configuration refers to.
+/// Inspects every file with a secret that the configuration refers to.
 pub fn keys(settings: &Settings) -> Vec<KeyFile> {
     let wrapped = settings.node.data.join(node_keys::FILE_NAME);
-    let mut paths = vec![(settings.root_key.clone(), true), (settings.tls.key.clone(), true), (wrapped, true)];
-    if !settings.tls.external {
-        paths.extend(certificates::spare_keys(&settings.tls.folder).into_iter().map(|path| (path, false)));
-    }
-    paths.extend(settings.tls.listeners().map(|(_, files)| (files.key.clone(), true)));
+    let mut needed = vec![settings.root_key.clone(), settings.tls.key.clone(), wrapped];
+    needed.extend(settings.tls.listeners().map(|(_, files)| files.key.clone()));
     let providers = crate::trust::key_providers::configured(settings).unwrap_or_default();
-    paths.extend(providers.iter().filter_map(|provider| Some((provider.credentials_file()?.to_owned(), true))));
-    paths.into_iter().map(|(path, needed)| key(path, needed)).collect()
-}
-
-fn key(path: PathBuf, needed: bool) -> KeyFile {
-    KeyFile { access: access_if_exists(&path), path, needed }
+    needed.extend(providers.iter().filter_map(|provider| Some(provider.credentials_file()?.to_owned())));
+    let secrets = paths::all(settings).into_iter().filter(|(_, content)| *content == Content::Secret);
+    let secrets: BTreeSet<PathBuf> = secrets.map(|(path, _)| path).collect();
+    secrets
+        .into_iter()
+        .map(|path| KeyFile { access: access_if_exists(&path), needed: needed.contains(&path), path })
+        .collect()
 }
 
 /// Returns a path's mode and owner, or `None` if it does not exist.

@@ -1,40 +1,49 @@
 //! Reads process limits, swap, cgroup limits and the clock status from system files.
 
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 use bascule_model::ambient::Clock;
+use bascule_model::time::Millis;
 use rustix::process::{Resource, getrlimit};
 
 use crate::doctor::read::text_of;
-use crate::doctor::readings::{HostReadings, Observation, ResourceLimit};
-use crate::limits::CGROUP_LIMIT_LEVELS;
+use crate::doctor::readings::{HostReadings, LockHolder, Observation, ResourceLimit};
+use crate::limits::{CGROUP_LIMIT_LEVELS, CLOCK_SYNC_LIMIT_MS};
 
 const CGROUPS: &str = "/sys/fs/cgroup";
-/// systemd-timesyncd creates this directory when it starts, and a file in it once the clock is synchronized.
+/// systemd-timesyncd creates this directory when it starts, and touches a file in it at each synchronization.
 const TIMESYNC: &str = "/run/systemd/timesync";
 
 /// Inspects the host. Limits are those of the running daemon, or of this process if no daemon is running.
-pub fn read(running: Option<u32>, clock: &dyn Clock) -> HostReadings {
-    let process = running.map_or_else(|| "self".to_owned(), |id| id.to_string());
-    let limits = match running {
-        Some(_) => text_of(Path::new(&format!("/proc/{process}/limits"))).map(|text| process_limits(&text)),
-        None => Ok((getrlimit(Resource::Nofile).current, getrlimit(Resource::Core).current)),
+pub fn read(holder: LockHolder, clock: &dyn Clock) -> HostReadings {
+    let of_process = |name: &str| match holder {
+        LockHolder::Unlocked => text_of(&Path::new("/proc/self").join(name)),
+        LockHolder::Process(id) => text_of(Path::new(&format!("/proc/{id}/{name}"))),
+        LockHolder::UnknownProcess => Err("the running daemon is in another PID namespace".to_owned()),
+    };
+    let limits = match holder {
+        LockHolder::Unlocked => Ok((getrlimit(Resource::Nofile).current, getrlimit(Resource::Core).current)),
+        _ => of_process("limits").map(|text| process_limits(&text)),
     };
     let (open_files_limit, core_limit_bytes) = match limits {
         Ok((files, core)) => (Ok(files), Ok(core)),
         Err(why) => (Err(why.clone()), Err(why)),
     };
-    let groups = text_of(Path::new(&format!("/proc/{process}/cgroup")));
+    let groups = of_process("cgroup");
     let limit = |one: &str, two: &str| groups.clone().and_then(|text| cgroup_limit(&text, one, two));
     HostReadings {
         open_files_limit,
         core_limit_bytes,
         swaps: text_of(Path::new("/proc/swaps")).map(|text| swaps(&text)),
-        swap_limit_bytes: limit("", "memory.swap.max"),
+        swap_limit_bytes: match holder {
+            LockHolder::Unlocked => Err("no daemon is running".to_owned()),
+            _ => limit("", "memory.swap.max"),
+        },
         memory_limit_bytes: limit("memory.limit_in_bytes", "memory.max"),
         memory_bytes: text_of(Path::new("/proc/meminfo")).and_then(|text| memory(&text)),
         wall: clock.wall(),
-        synchronised: synchronised(Path::new(TIMESYNC)),
+        synchronised: synchronised(Path::new(TIMESYNC), clock.wall()),
     }
 }
 
@@ -101,9 +110,10 @@ fn locate_cgroup<'a>(text: &'a str, one: &'a str, two: &'a str) -> Option<(PathB
     second.map(|path| (PathBuf::from(CGROUPS), path, two))
 }
 
-fn synchronised(folder: &Path) -> Observation<bool> {
-    if folder.join("synchronized").exists() {
-        return Ok(true);
+fn synchronised(folder: &Path, now: Millis) -> Observation<bool> {
+    if let Ok(touched) = folder.join("synchronized").metadata().and_then(|facts| facts.modified()) {
+        let touched_ms = touched.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        return Ok(u128::from(now.0) < touched_ms + u128::from(CLOCK_SYNC_LIMIT_MS));
     }
     if folder.is_dir() {
         return Ok(false);
@@ -153,18 +163,22 @@ mod tests {
     #[test]
     fn clock_sync_marker_is_detected() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(synchronised(&folder.path().join("none")).is_err());
-        assert_eq!(synchronised(folder.path()), Ok(false));
-        std::fs::write(folder.path().join("synchronized"), b"").unwrap();
-        assert_eq!(synchronised(folder.path()), Ok(true));
+        assert!(synchronised(&folder.path().join("none"), Millis(0)).is_err());
+        assert_eq!(synchronised(folder.path(), Millis(0)), Ok(false));
+        std::fs::File::create(folder.path().join("synchronized")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+        assert_eq!(synchronised(folder.path(), Millis(CLOCK_SYNC_LIMIT_MS - 1)), Ok(true));
+        assert_eq!(synchronised(folder.path(), Millis(CLOCK_SYNC_LIMIT_MS)), Ok(false));
     }
 
     #[test]
     fn local_host_can_be_inspected() {
-        let host = read(None, &crate::process::system::System);
+        let host = read(LockHolder::Unlocked, &crate::process::system::System);
         assert!(host.open_files_limit.is_ok() && host.memory_bytes.is_ok_and(|bytes| bytes > 0));
         // Reading this process's limits through `/proc` gives the same values as `getrlimit`.
-        let own = read(Some(std::process::id()), &crate::process::system::System);
+        let own = read(LockHolder::Process(std::process::id()), &crate::process::system::System);
         assert_eq!((own.open_files_limit, own.core_limit_bytes), (host.open_files_limit, host.core_limit_bytes));
+        // This process's limits say nothing about a daemon elsewhere.
+        let hidden = read(LockHolder::UnknownProcess, &crate::process::system::System);
+        assert!(hidden.core_limit_bytes.is_err() && hidden.swap_limit_bytes.is_err() && host.swap_limit_bytes.is_err());
     }
 }

@@ -16,7 +16,7 @@ use crate::disk::peer_addresses;
 use crate::doctor::read::trust::pair;
 use crate::doctor::read::{error_chain, ports};
 use crate::doctor::readings::{Observation, PeerProbe, PeerReadings, ProbeResponse};
-use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS, SEEDS_LIMIT_COUNT};
+use crate::limits::{HANDSHAKE_LIMIT_MS, SEED_LIMIT_MS};
 use crate::process::error::Error;
 use crate::process::system::{self, Env};
 use crate::trust::{peer_probe, peer_setup};
@@ -51,8 +51,8 @@ pub fn read(settings: &Settings, env: &Env) -> PeerReadings {
         Ok(_) => {
             let addresses = peer_addresses::of_others(settings, identity.node);
             let peers = peer_probe::connections(tls, addresses.clone(), runtime.handle(), env);
-            let seeds = addresses.iter().take(SEEDS_LIMIT_COUNT);
-            Ok(seeds
+            Ok(addresses
+                .iter()
                 .map(|(node, address)| runtime.block_on(probe_peer(&peers, &identity, (*node, address), env)))
                 .collect())
         }

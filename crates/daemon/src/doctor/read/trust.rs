@@ -1,10 +1,11 @@
 //! Loads the certificates as the listener does, and tests them in an in-process handshake with the operator
 //! certificate.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,71 +14,88 @@ use tokio::net::{TcpListener, TcpStream};
 
 use bascule_pki::TlsSource;
 use bascule_pki::client::ClientTls;
-use bascule_pki::inventory::{self, CertInfo};
+use bascule_pki::inventory;
 use bascule_pki::server::ServerTls;
 
 use crate::config::Settings;
 use crate::disk::data_dir;
 use crate::doctor::read::error_chain;
-use crate::doctor::readings::{CLIENTS, CertFile, OWN_AUTHORITY, Observation, TlsReadings};
+use crate::doctor::read::paths::{self, Content};
+use crate::doctor::readings::{CLIENTS, CertFile, ListFile, OWN_AUTHORITY, Observation, TlsReadings};
 use crate::limits::{HANDSHAKE_LIMIT_MS, HANDSHAKE_LIMIT_NAMES};
 use crate::process::error::Error;
 use crate::process::system::{self, Env};
 use crate::services::admin_access::AdminAccess;
 use crate::services::bootstrap;
-use crate::trust::certificates::{self, AUTHORITY, AUTHORITY_KEY, NODE, OPERATOR, OPERATOR_KEY};
+use crate::trust::certificates::{
+    self, AUTHORITY, AUTHORITY_KEY, CertIssuer, NODE, OPERATOR, OPERATOR_KEY, PEER_AUTHORITY,
+};
 use crate::trust::listener_certificates;
 
-const TARGETS: &str = "target CA";
 /// The owner's write permission bit.
 const OWNER_WRITES: u32 = 0o200;
 
 /// Inspects all configured certificates.
 pub fn read(settings: &Settings, env: &Env) -> TlsReadings {
     let tls = &settings.tls;
-    let listener = listener(settings, env);
-    let (listener, lists_until_unix_s, handshakes) = match listener {
-        Ok(Ok(server)) => {
-            let until = server.crls_until_unix_s();
-            (Ok(Ok(())), until, handshakes(settings, &server, env))
-        }
-        Ok(Err(why)) => (Ok(Err(why)), None, Err("the listener cannot load its certificates".to_owned())),
-        Err(why) => (Err(why.clone()), None, Err(why)),
+    let (listener, handshakes) = match listener(settings, env) {
+        Ok(Ok(server)) => (Ok(Ok(())), handshakes(settings, &server, env)),
+        Ok(Err(why)) => (Ok(Err(why)), Err("the listener cannot load its certificates".to_owned())),
+        Err(why) => (Err(why.clone()), Err(why)),
     };
-    let chain = |purpose, path: &Path| {
-        let bundle = purpose == CLIENTS || purpose == TARGETS;
-        CertFile { purpose, path: path.to_owned(), bundle, facts: facts(path) }
-    };
-    let mut files = vec![chain("server's certificate", &tls.certificate), chain(CLIENTS, &tls.authorities)];
-    files.extend(tls.listeners().map(|(_, files)| chain("listener's certificate", &files.chain)));
-    if tls.keeps_operator_key() {
-        files.push(chain("operator's certificate", &tls.folder.join(OPERATOR)));
-    }
-    if settings.listen.peer.is_some() {
-        files.push(chain("node's certificate", &tls.folder.join(NODE)));
-        if tls.external {
-            files.push(chain(OWN_AUTHORITY, &tls.folder.join(AUTHORITY)));
-        }
-    }
-    if let Some(roots) = &settings.delivery.roots {
-        files.push(chain(TARGETS, roots));
-    }
     let targets = bootstrap::outbound_tls(settings, &env.clock).map(drop).map_err(error_chain);
-    let renewal = renewal(settings);
+    let renewal = renewal(settings, env);
     TlsReadings {
         external: tls.external,
         has_provided_keys: tls.provided_keys().next().is_some(),
         listener,
-        files,
-        lists_until_unix_s,
+        files: certificate_files(settings),
+        lists: list_files(settings),
         renewal,
         targets,
         handshakes,
     }
 }
 
+/// Reads every file of certificates that the node uses, each once.
+fn certificate_files(settings: &Settings) -> Vec<CertFile> {
+    let tls = &settings.tls;
+    let mut files =
+        vec![("server's certificate", tls.certificate.clone(), false), (CLIENTS, tls.authorities.clone(), true)];
+    let own = [
+        ("operator's certificate", OPERATOR, false, tls.keeps_operator_key()),
+        ("node's certificate", NODE, false, settings.listen.peer.is_some()),
+        (OWN_AUTHORITY, AUTHORITY, true, true),
+        (OWN_AUTHORITY, PEER_AUTHORITY, true, true),
+    ];
+    for (purpose, name, bundle, is_used) in own {
+        let path = tls.folder.join(name);
+        files.extend((is_used && path.exists()).then_some((purpose, path, bundle)));
+    }
+    files.extend(paths::all(settings).into_iter().filter_map(|(path, content)| match content {
+        Content::Chain => Some(("certificate", path, false)),
+        Content::Authorities => Some(("CA", path, true)),
+        Content::Secret | Content::Data | Content::Other => None,
+    }));
+    let mut seen = BTreeSet::new();
+    files.retain(|(_, path, _)| seen.insert(path.clone()));
+    let read = |(purpose, path, bundle): (&'static str, PathBuf, bool)| CertFile {
+        facts: parse(&path, inventory::parse_pem),
+        purpose,
+        path,
+        bundle,
+    };
+    files.into_iter().map(read).collect()
+}
+
+fn list_files(settings: &Settings) -> Vec<ListFile> {
+    let own = Some(certificates::own_crl(&settings.tls.folder)).filter(|path| path.exists());
+    let files = settings.tls.crls.iter().map(|path| (path.clone(), false)).chain(own.map(|path| (path, true)));
+    files.map(|(path, is_own)| ListFile { periods: parse(&path, inventory::crl_periods), path, is_own }).collect()
+}
+
 /// Checks whether the daemon's user, assumed to be the data folder's owner, can issue and write certificates.
-fn renewal(settings: &Settings) -> Observation<Result<(), String>> {
+fn renewal(settings: &Settings, env: &Env) -> Observation<Result<(), String>> {
     let folder = &settings.tls.folder;
     let owner = |path: &Path| fs::metadata(path).map(|facts| (facts.uid(), facts.mode()));
     if !folder.join(AUTHORITY).exists() {
@@ -102,16 +120,16 @@ fn renewal(settings: &Settings) -> Observation<Result<(), String>> {
              directory"
         ))
     } else {
-        Ok(())
+        super::seal::require_open(settings)?;
+        File::open(&key).map_err(|error| format!("cannot read `{}`: {error}", key.display()))?;
+        CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy).map(drop).map_err(error_chain)
     })
 }
 
-fn facts(path: &Path) -> Observation<Vec<CertInfo>> {
-    text_of(path).map_err(|error| error.to_string()).and_then(|pem| inventory::parse_pem(&pem).map_err(error_chain))
-}
-
-fn text_of(path: &Path) -> io::Result<String> {
-    bascule_pki::pem::read(path)
+fn parse<T>(path: &Path, parser: fn(&str) -> Result<Vec<T>, bascule_pki::error::Error>) -> Observation<Vec<T>> {
+    let pem = bascule_pki::pem::read(path).map_err(|error| error.to_string())?;
+    let found = parser(&pem).map_err(error_chain)?;
+    if found.is_empty() { Err("it has no PEM block of the right kind".to_owned()) } else { Ok(found) }
 }
 
 /// Loads the listener's TLS configuration, if the files exist and this user can read them.
