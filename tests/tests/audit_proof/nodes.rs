@@ -3,9 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{GetAuditPublicKeyRequest, ReadAuditLogRequest};
+use bascule_tests::binaries::Program;
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::command::{self, CliOutput};
 use bascule_tests::daemon::{Daemon, Options};
@@ -126,9 +128,12 @@ async fn a_deleted_log_is_reported_even_after_it_has_grown_again() -> Outcome {
     auditor.export(&node, "after-a-kill", &[], 0)?;
     auditor.verify("after-a-kill", None, &[])?;
     node.terminate()?;
+    assert_eq!(doctor(&node)?, "ok");
     fs::remove_dir_all(node.data().join("audit"))?;
+    assert_eq!(doctor(&node)?, "fail");
     node.start_again()?;
     await_metric(&node, "bascule_audit_anchor_mismatch", "data", 1.0).await?;
+    assert_eq!(doctor(&node)?, "warn");
     for (name, calls) in [("shorter", 0), ("longer", 5)] {
         put_and_await_anchor(&node, calls).await?;
         auditor.export(&node, name, &[], 0)?;
@@ -141,7 +146,26 @@ async fn a_deleted_log_is_reported_even_after_it_has_grown_again() -> Outcome {
         Ok((!node.metrics()?.iter().any(is_raised)).then_some(()))
     };
     wait::until("the alert has ended", FORM_LIMIT, is_calm).await?;
+    assert_eq!(doctor(&node)?, "ok");
     node.end()
+}
+
+/// Returns the status of the row `audit_log` of `doctor`, whether the node runs or not.
+fn doctor(node: &Daemon) -> Outcome<String> {
+    let admin = node.admin().map_or_else(|_| "127.0.0.1:0".to_owned(), |address| address.to_string());
+    let config = node.home().join("doctor.toml");
+    let text = format!(
+        "[node]\ndata = \"data\"\nregion = \"us-east-1\"\naccount = \"000000000000\"\n\
+         [listen]\ngrpc = \"127.0.0.1:0\"\npeer = \"127.0.0.1:0\"\nadmin = \"{admin}\"\n\
+         [tls]\nfolder = \"pki\"\n[keys]\nroot = \"keys/root.key\"\n"
+    );
+    fs::write(&config, text)?;
+    let mut command = Command::new(Program::Daemon.find()?);
+    let output = command.args(["doctor", "--responsibilities", "--json", "--config"]).arg(&config).output()?;
+    let report: Value = serde_json::from_slice(&output.stdout)?;
+    let rows = report["responsibilities"].as_array().context("no rows")?;
+    let row = rows.iter().find(|row| row["name"] == "audit_log").context("no such row")?;
+    Ok(row["status"].as_str().unwrap_or_default().to_owned())
 }
 
 /// Acknowledges the findings of an export one by one. A new export must pass only after the last, and only if asked to.
