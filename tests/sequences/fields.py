@@ -75,7 +75,7 @@ ALWAYS: dict[str, Values] = {
     "EventHistory.event_bus_name GetEvent.event_bus_name DeadLetters.event_bus_name": lambda d: d.bus_or_group(),
     "queue_name": _reference("queue"),
     "ReadArchive.name DescribeArchive.name": _reference("archive"),
-    "target_key_id": _reference("key"),
+    "target_key_id destination_key": _reference("key"),
     "rule Rules.name": ["main", "main-failing"],
     "id ids target_id": ["a", "b", "c"],
     "log_stream_name statement_id label role_session_name tag_keys keywords": ["main", "other"],
@@ -165,6 +165,7 @@ ALWAYS: dict[str, Values] = {
     # These would stop the only node, or end the certificates of the test.
     "DrainNode.validate_only RemoveNode.validate_only RetireOldKeys.validate_only GrowCluster.validate_only": [True],
     "GrowCluster.group_count": [2],
+    "DestroyOldRootKeys.validate_only": [True],
     # The name of a destroyed key cannot be used again.
     "DestroyEncryptionKey.validate_only": lambda d: d.subject != VAULT,
 }

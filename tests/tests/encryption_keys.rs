@@ -9,6 +9,7 @@ mod destruction;
 mod lifecycle;
 mod policies;
 mod reader;
+mod rewrap;
 mod rotation;
 mod setup;
 mod usage;

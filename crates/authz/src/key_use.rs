@@ -1,7 +1,7 @@
 //! Finds the customer-managed keys on which a request also needs `kms:Decrypt` or `kms:GenerateDataKey`.
 
 use bascule_policy::request::{Value, Values};
-use bascule_statemachine::codec::control::keys::{self, KeyState};
+use bascule_statemachine::codec::control::keys;
 use bascule_view::{EncryptionKey, View};
 
 use crate::payload_read::omits_event;
@@ -97,8 +97,7 @@ pub(super) fn key_to_encrypt<'a>(
     view.keys.key_of(owner).map(|key| &**key)
 }
 
-/// Returns the resource's key, and its earlier keys that are still enabled. Otherwise, changing the key would give
-/// access to the data under the earlier one.
+/// Returns the keys that guard the data that the request reads.
 pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) -> Vec<&'a EncryptionKey> {
     if view.keys.is_empty()
         || !READS.iter().any(|read| read.eq_ignore_ascii_case(request.action))
@@ -116,9 +115,5 @@ pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) ->
         }
         _ => [None, None],
     };
-    let keys = owners.into_iter().flatten().flat_map(|owner| {
-        let current = view.keys.key_of(owner).map(|key| key.uid);
-        view.keys.used_by(owner).filter(move |key| Some(key.uid) == current || key.spec.state() == KeyState::Enabled)
-    });
-    keys.map(|key| &**key).collect()
+    owners.into_iter().flatten().flat_map(|owner| view.keys.guards_of(owner)).map(|key| &**key).collect()
 }

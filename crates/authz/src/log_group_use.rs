@@ -101,7 +101,12 @@ impl Further<'_> {
             payload_read::check(self.view, self.caller, &read, (Origin::Group(group), None), self.observe)?;
         }
         // That covers the key only while the bus exists.
-        let key = self.view.keys.get(Uid(source.key)).filter(|key| !key.spec.state().is_final());
+        let mut is_rewrapped = false;
+        for other in self.view.keys.rewrapped_with(Uid(source.key)) {
+            self.key(key_use::DECRYPT, (&**other, &source.arn), Requirement::NoDeny)?;
+            is_rewrapped = true;
+        }
+        let key = self.view.keys.get(Uid(source.key)).filter(|key| is_rewrapped || !key.spec.state().is_final());
         key.map_or(Ok(()), |key| self.key(key_use::DECRYPT, (key, &source.arn), on_key))
     }
 

@@ -11,7 +11,7 @@ use crate::root_keys::RootKeys;
 use crate::secret::Secret;
 
 /// Returns the seeds of the permanent key, from the first root key, and of the current key, from the active one. They
-/// are equal until the root key is rotated.
+/// are equal until the root key is rotated, and again after the earlier root keys are destroyed.
 #[must_use]
 pub fn derive(root: &RootKeys, cluster: ClusterId) -> [Secret; 2] {
     let input: [&[u8]; 2] = [b"bascule audit signing key\0", &cluster.0];

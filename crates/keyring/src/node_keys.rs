@@ -19,7 +19,7 @@ use bascule_model::uid::Uid;
 use crate::at_rest::AtRestCipher;
 use crate::cipher;
 use crate::error::{DecryptError, Error};
-use crate::limits::NODE_KEYS_LIMIT_BYTES;
+use crate::limits::{NODE_KEYS_LIMIT_BYTES, ROOT_KEYS_LIMIT_KEYS};
 use crate::provider::local::{
     LocalProvider, RootKeyId, io_at, read_up_to, replace_file, sync_folder, wrapping_id, write_new,
 };
@@ -159,6 +159,10 @@ impl NodeKeys {
         if !self.root_ids().contains(&root.id) {
             // A generation that never became active is from an abandoned rotation, and other nodes may lack its root key.
             self.generations.later.truncate(usize::from(self.generations.active));
+            // The root key file can shrink, so its limit does not bound this one.
+            if self.generations.later.len() + 1 >= ROOT_KEYS_LIMIT_KEYS {
+                return Err(Error::TooManyRootKeys { limit_keys: ROOT_KEYS_LIMIT_KEYS });
+            }
             self.generations.later.push((root.id, secret));
         }
         Ok(())
@@ -172,6 +176,14 @@ impl NodeKeys {
     /// Stops accepting the session tokens and handles of earlier generations.
     pub const fn retire_earlier(&mut self) {
         self.generations.oldest_accepted = self.generations.active;
+    }
+
+    /// Stops requiring the root keys before the active one. No data key may need them any more.
+    pub fn release_earlier_roots(&mut self) {
+        let active = self.active_root();
+        let Generations { first_root, later, active: count, .. } = &mut self.generations;
+        *first_root = active;
+        later.iter_mut().take(usize::from(*count)).for_each(|(root, _)| *root = active);
     }
 
     /// Whether session tokens and handles of earlier generations are still accepted.
@@ -202,7 +214,7 @@ impl NodeKeys {
         self.key_set(&self.index, self.generations.oldest_accepted)
     }
 
-    fn root_ids(&self) -> Vec<RootKeyId> {
+    pub(crate) fn root_ids(&self) -> Vec<RootKeyId> {
         std::iter::once(self.generations.first_root).chain(self.generations.later.iter().map(|(id, _)| *id)).collect()
     }
 

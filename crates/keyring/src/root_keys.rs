@@ -1,5 +1,5 @@
 //! The root key file, which has one key per line, oldest first. A rotation appends a line, so the newest copy of the file
-//! opens everything that the cluster has ever written.
+//! opens everything that the cluster has written, until an operator destroys the earlier keys.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 
 use crate::error::Error;
 use crate::limits::ROOT_KEYS_LIMIT_KEYS;
+use crate::node_keys::NodeKeys;
 use crate::provider::local::{self, FILE_BYTES, LocalProvider, RootKeyId, io_at};
 use crate::provider::{KeyContext, KeyProvider, WrappedKey};
 use crate::seal::Seal;
@@ -146,6 +147,27 @@ impl RootKeys {
         self.0.write().all.push(key);
         local::replace_file(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)?;
         Ok(self)
+    }
+
+    /// Removes the keys that `keys` does not require from the file that these keys were loaded from. Writes nothing if
+    /// the file has no others.
+    ///
+    /// # Errors
+    /// Fails if the file lacks a required key or cannot be replaced. It is never left partly written.
+    pub fn keep_required(self, keys: &NodeKeys, path: &Path, seal: &Seal) -> Result<(), Error> {
+        keys.check_root_keys(&self)?;
+        let (required, count) = (keys.root_ids(), self.ids().len());
+        self.0.write().all.retain(|key| required.contains(&key.id));
+        if self.ids().len() == count {
+            return Ok(());
+        }
+        local::replace_file(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)
+    }
+
+    /// Returns the public ids of all keys, oldest first, as hex.
+    #[must_use]
+    pub fn ids(&self) -> Vec<String> {
+        self.0.read().all.iter().map(|key| key.id()).collect()
     }
 
     pub(crate) fn oldest(&self) -> Arc<LocalProvider> {

@@ -23,7 +23,6 @@ use bascule_authz::Requirement;
 use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
-use bascule_statemachine::codec::control::keys::KeyState;
 use bascule_view::{Bus, EncryptionKey, Queue, Resource, View};
 
 use crate::operation::{AnyMessage, Operation};
@@ -185,11 +184,9 @@ impl<'a> Call<'a> {
             .via(self.view, self.on)
     }
 
-    /// The key of a bus or queue, and its earlier keys that can still decrypt.
+    /// The key of a bus or queue, and its earlier keys whose data can still be read.
     fn keys_of(&self, owner: Uid) -> impl Iterator<Item = &'a EncryptionKey> {
-        let current = self.view.keys.key_of(owner).map(|key| key.uid);
-        let keys = self.view.keys.used_by(owner).map(|key| &**key);
-        keys.filter(move |key| Some(key.uid) == current || key.spec.state() == KeyState::Enabled)
+        self.view.keys.guards_of(owner).map(|key| &**key)
     }
 }
 

@@ -14,7 +14,7 @@ use bascule_model::name::AccountId;
 use bascule_statemachine::codec::control as wire;
 use bascule_statemachine::codec::control::keys::KeyState;
 use bascule_view::keys::KeyError;
-use bascule_view::{EncryptionKey, View};
+use bascule_view::{EncryptionKey, View, WrappedDataKey};
 
 use crate::error::PayloadCryptoError;
 use crate::key_cache::KeyCache;
@@ -81,8 +81,38 @@ impl CustomerKeys {
         key: &EncryptionKey,
     ) -> Result<wire::DataKey, PayloadCryptoError> {
         key.check_enabled()?;
-        let unavailable = |error: StoreError| KeyError::unavailable(&key.name, &error);
         let new = DataKey::generate(&*self.entropy).map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))?;
+        self.wrap(cluster, key, &new).await
+    }
+
+    /// Wraps a stored data key with the current version of `to`.
+    ///
+    /// The cache is not used, so that a key that was withdrawn at its provider keeps its hold on the data. The new form
+    /// replaces the only other one, so its provider must first show that it can unwrap it.
+    pub(crate) async fn rewrap(
+        &self,
+        cluster: ClusterId,
+        (id, stored): (KeyId, &WrappedDataKey),
+        from: &EncryptionKey,
+        to: &EncryptionKey,
+    ) -> Result<wire::DataKey, PayloadCryptoError> {
+        let plain = self.fetch(cluster, from, id, stored).await;
+        let plain = plain.map_err(|error| KeyError::unavailable(&from.name, &error))?;
+        let new = self.wrap(cluster, to, &plain).await?;
+        if self.unwrap_new(cluster, to, &new).await?.secret().expose() != plain.secret().expose() {
+            let error = StoreError::Refused("its provider returned another data key than it was given".to_owned());
+            return Err(KeyError::unavailable(&to.name, &error).into());
+        }
+        Ok(new)
+    }
+
+    async fn wrap(
+        &self,
+        cluster: ClusterId,
+        key: &EncryptionKey,
+        new: &DataKey,
+    ) -> Result<wire::DataKey, PayloadCryptoError> {
+        let unavailable = |error: StoreError| KeyError::unavailable(&key.name, &error);
         let store = self.store(&key.spec.provider, key.account).map_err(unavailable)?;
         let reference = key.spec.versions.last().ok_or(PayloadCryptoError::NoKey)?;
         let context = context(cluster, key, new.id());
@@ -113,20 +143,28 @@ impl CustomerKeys {
         let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
         let (stored, key) = view.keys.data_key(id).zip(view.keys.wrapping_key(id)).ok_or(PayloadCryptoError::NoKey)?;
         key.check_enabled()?;
-        let fetch = || -> StoreFuture<'static, DataKey> {
-            let (store, context) = (self.store(&key.spec.provider, key.account), context(cluster, key, id));
-            let position = stored.wrapped_by.and_then(|(_, version)| (version as usize).checked_sub(1));
-            let reference = position.and_then(|position| key.spec.versions.get(position)).cloned();
-            let input = reference.zip(WrappedKey::new(stored.wrapped.to_vec()));
-            Box::pin(async move {
-                let malformed = || StoreError::Refused("the stored data key is malformed".to_owned());
-                let (store, (reference, wrapped)) = (store?, input.ok_or_else(malformed)?);
-                let secret = store.unwrap(&reference, &context, &wrapped).await?;
-                Ok(DataKey::new(id, secret))
-            })
-        };
-        let found = self.cache.get(id, cache_limit_ms(key), fetch).await;
+        let found = self.cache.get(id, cache_limit_ms(key), || self.fetch(cluster, key, id, stored)).await;
         found.map_err(|error| KeyError::unavailable(&key.name, &error).into())
+    }
+
+    /// Asks the key's provider to unwrap a stored data key.
+    fn fetch(
+        &self,
+        cluster: ClusterId,
+        key: &EncryptionKey,
+        id: KeyId,
+        stored: &WrappedDataKey,
+    ) -> StoreFuture<'static, DataKey> {
+        let (store, context) = (self.store(&key.spec.provider, key.account), context(cluster, key, id));
+        let position = stored.wrapped_by.and_then(|(_, version)| (version as usize).checked_sub(1));
+        let reference = position.and_then(|position| key.spec.versions.get(position)).cloned();
+        let input = reference.zip(WrappedKey::new(stored.wrapped.to_vec()));
+        Box::pin(async move {
+            let malformed = || StoreError::Refused("the stored data key is malformed".to_owned());
+            let (store, (reference, wrapped)) = (store?, input.ok_or_else(malformed)?);
+            let secret = store.unwrap(&reference, &context, &wrapped).await?;
+            Ok(DataKey::new(id, secret))
+        })
     }
 
     /// Erases the cached data keys that may no longer be used. Returns how many their provider failed to unwrap.

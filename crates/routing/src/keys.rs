@@ -1,4 +1,4 @@
-//! Rotates data keys and destroys customer-managed keys.
+//! Rotates and rewraps data keys, and destroys customer-managed keys.
 //!
 //! In: the view, and the key providers.
 //! Out: control commands. The remaining work is derived from the view, so a new leader continues it.
@@ -7,4 +7,7 @@
 mod destruction;
 pub mod maintenance;
 pub mod owners;
+pub mod rewrap;
+pub mod root_rewrap;
 pub mod rotation;
+pub mod usage;

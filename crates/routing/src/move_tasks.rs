@@ -87,14 +87,14 @@ pub fn sources<'a>(view: &'a View, dead_letters: &Queue) -> impl Iterator<Item =
     })
 }
 
-/// Returns the customer-managed key that a message came with. The permission on its queue does not cover that key.
-#[must_use]
-pub fn message_key<'a>(view: &'a View, message: &StoredMessage) -> Option<&'a Arc<EncryptionKey>> {
-    if view.keys.is_empty() {
-        return None;
-    }
-    if !view.has(Feature::DenyCoversCopies) {
-        message.attributes().find(|(name, _)| [REDRIVE_SOURCE, "ERROR_CODE"].contains(name))?;
-    }
-    view.keys.wrapping_key(event_text::key_of(message.frame())?)
+/// Returns the customer-managed key that a message came with, and those that a rewrap has put in its place. The
+/// permission on its queue does not cover these keys.
+pub fn message_keys<'a>(
+    view: &'a View,
+    message: &StoredMessage,
+) -> impl Iterator<Item = &'a Arc<EncryptionKey>> + use<'a> {
+    let was_moved = || message.attributes().any(|(name, _)| [REDRIVE_SOURCE, "ERROR_CODE"].contains(&name));
+    let is_guarded = !view.keys.is_empty() && (view.has(Feature::DenyCoversCopies) || was_moved());
+    let data_key = if is_guarded { event_text::key_of(message.frame()) } else { None };
+    data_key.into_iter().flat_map(|id| view.keys.guards_of_data_key(id))
 }

@@ -187,6 +187,8 @@ pub enum Feature {
     ReusableRequestIds,
     /// Certificate revocations that apply to all nodes.
     Revocations,
+    /// Data keys can move to another wrapping key, and earlier root keys can be destroyed.
+    Rewrapping,
     /// Client certificates that carry a role session. Older builds refuse their calls.
     RoleCertificates,
     /// The keys that sign role tokens.
@@ -309,6 +311,7 @@ impl Feature {
             Self::BackupFindings => 4,
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
+            Self::Rewrapping => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,

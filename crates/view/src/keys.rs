@@ -1,6 +1,6 @@
 //! Customer-managed keys and wrapped data keys in the view, converted from their stored rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -69,7 +69,11 @@ pub struct WrappedDataKey {
     pub wrapped: Bytes,
     /// The uid and version of the customer-managed key, if there is one.
     pub wrapped_by: Option<(Uid, u32)>,
-    /// That key's name or ARN as the user wrote it, or empty.
+    /// The customer-managed keys that wrapped it before a rewrap.
+    pub earlier_keys: Vec<Uid>,
+    /// The resource that it was created for, which may have been deleted.
+    pub owner: Uid,
+    /// The owner's key when it was created, as the user wrote it, or empty.
     pub key_identifier: String,
     /// When it was created.
     pub created: Millis,
@@ -80,8 +84,10 @@ pub struct WrappedDataKey {
 struct OwnerKeys {
     /// The control index and id of its newest data key.
     current: (u64, KeyId),
-    /// Every customer-managed key that it has used.
-    used: BTreeSet<Uid>,
+    /// How many of its data keys each customer-managed key wraps.
+    used: BTreeMap<Uid, u32>,
+    /// The keys that wrapped some of them before a rewrap.
+    earlier: BTreeSet<Uid>,
     /// When it got its first data key.
     first: Millis,
     /// Whether customer-managed keys wrap all its data keys.
@@ -94,6 +100,8 @@ pub struct KeyIndex {
     keys: Map<Uid, Arc<EncryptionKey>>,
     data_keys: Map<KeyId, Arc<WrappedDataKey>>,
     owners: Map<Uid, OwnerKeys>,
+    /// For each key that data keys were moved away from: the other keys that wrap or have wrapped those.
+    rewrapped: Map<Uid, BTreeSet<Uid>>,
     /// When the rotation of all data keys was last requested.
     pub rotation_requested: Option<Millis>,
 }
@@ -106,26 +114,46 @@ impl KeyIndex {
         self.keys.insert(uid, Arc::new(EncryptionKey { uid, account, name: row.name.clone(), spec }));
     }
 
-    /// Indexes a data key. Rows may come in any order.
+    /// Indexes a new or rewrapped data key. Rows may come in any order.
     pub(super) fn put_data_key(&mut self, row: DataKeyRow) {
         let Some(id) = KeyId::from_slice(&row.key_id) else { return };
         let wrapped_by = (row.encryption_key != 0).then_some((Uid(row.encryption_key), row.key_version));
         let created = Millis(row.created_ms);
+        let earlier_keys: Vec<Uid> = row.earlier_keys.iter().copied().map(Uid).collect();
+        for earlier in &earlier_keys {
+            let mut others = self.rewrapped.get(earlier).cloned().unwrap_or_default();
+            others.extend(earlier_keys.iter().copied().chain([Uid(row.encryption_key)]).filter(|it| it != earlier));
+            self.rewrapped.insert(*earlier, others);
+        }
         if row.created_at != 0 {
             let (uid, current) = (Uid(row.bus_uid), (row.created_at, id));
-            let new = OwnerKeys { current, used: BTreeSet::new(), first: created, always_own: true };
+            let new = OwnerKeys {
+                current,
+                used: BTreeMap::new(),
+                earlier: BTreeSet::new(),
+                first: created,
+                always_own: true,
+            };
             let mut owner = self.owners.get(&uid).cloned().unwrap_or(new);
             owner.first = owner.first.min(created);
             owner.always_own &= wrapped_by.is_some();
             owner.current = owner.current.max(current);
-            owner.used.extend(wrapped_by.map(|(key, _)| key));
+            if let Some((key, _)) = self.data_key(id).and_then(|before| before.wrapped_by) {
+                owner.used.entry(key).and_modify(|count| *count -= 1);
+                owner.used.retain(|_, count| *count > 0);
+            }
+            if let Some((key, _)) = wrapped_by {
+                *owner.used.entry(key).or_default() += 1;
+            }
+            owner.earlier.extend(&earlier_keys);
             self.owners.insert(uid, owner);
         }
         if row.rotates_all {
             self.rotation_requested = self.rotation_requested.max(Some(created));
         }
-        let (wrapped, key_identifier) = (row.wrapped, row.key_identifier);
-        self.data_keys.insert(id, Arc::new(WrappedDataKey { wrapped, wrapped_by, key_identifier, created }));
+        let (wrapped, key_identifier, owner) = (row.wrapped, row.key_identifier, Uid(row.bus_uid));
+        let stored = WrappedDataKey { wrapped, wrapped_by, earlier_keys, owner, key_identifier, created };
+        self.data_keys.insert(id, Arc::new(stored));
     }
 
     /// The customer-managed key of this uid.
@@ -155,6 +183,11 @@ impl KeyIndex {
     #[must_use]
     pub fn data_key(&self, id: KeyId) -> Option<&Arc<WrappedDataKey>> {
         self.data_keys.get(&id)
+    }
+
+    /// The data keys of all accounts.
+    pub fn data_keys(&self) -> impl Iterator<Item = (KeyId, &WrappedDataKey)> {
+        self.data_keys.iter().map(|(id, stored)| (*id, &**stored))
     }
 
     /// The customer-managed key that wraps a data key.
@@ -200,9 +233,38 @@ impl KeyIndex {
         current.map_or("", |key| key.key_identifier.as_str())
     }
 
-    /// Every customer-managed key that a bus, archive, queue or connection uses or has used.
+    /// Every customer-managed key that wraps a data key of a bus, archive, queue or connection.
     pub fn used_by(&self, owner: Uid) -> impl Iterator<Item = &Arc<EncryptionKey>> {
-        self.owners.get(&owner).into_iter().flat_map(|owner| &owner.used).filter_map(|uid| self.get(*uid))
+        self.owners.get(&owner).into_iter().flat_map(|owner| owner.used.keys()).filter_map(|uid| self.get(*uid))
+    }
+
+    /// The owners, deleted ones too, of the data keys that a customer-managed key wraps, with the number of those.
+    pub fn owners_under(&self, key: Uid) -> impl Iterator<Item = (Uid, u32)> {
+        self.owners.iter().filter_map(move |(uid, owner)| Some((*uid, *owner.used.get(&key)?)))
+    }
+
+    /// The keys on which the readers of an owner need `kms:Decrypt`: its present key, and the earlier ones whose data
+    /// can still be read. Otherwise, changing the key would open that data. Rewrapped data outlives its earlier key, so
+    /// that key counts in every state.
+    pub fn guards_of(&self, owner: Uid) -> impl Iterator<Item = &Arc<EncryptionKey>> {
+        let present = self.key_of(owner).map(|key| key.uid);
+        self.owners.get(&owner).into_iter().flat_map(move |owner| {
+            let used = owner.used.keys().filter(move |uid| !owner.earlier.contains(*uid));
+            let used = used.filter_map(move |uid| self.get(*uid));
+            let readable = used.filter(move |key| Some(key.uid) == present || key.spec.state() == KeyState::Enabled);
+            readable.chain(owner.earlier.iter().filter_map(move |uid| self.get(*uid)))
+        })
+    }
+
+    /// The customer-managed key that wraps a data key, and those that did before.
+    pub fn guards_of_data_key(&self, id: KeyId) -> impl Iterator<Item = &Arc<EncryptionKey>> {
+        let earlier = self.data_key(id).into_iter().flat_map(|stored| &stored.earlier_keys);
+        self.wrapping_key(id).into_iter().chain(earlier.filter_map(|uid| self.get(*uid)))
+    }
+
+    /// The other keys that wrap or have wrapped the data keys that were moved away from this key.
+    pub fn rewrapped_with(&self, key: Uid) -> impl Iterator<Item = &Arc<EncryptionKey>> {
+        self.rewrapped.get(&key).into_iter().flatten().filter_map(|uid| self.get(*uid))
     }
 }
 
@@ -235,5 +297,50 @@ impl KeyError {
     pub fn unavailable(key: &str, why: &StoreError) -> Self {
         let message = format!("encryption key `{key}` is unavailable: {why}");
         Self { key: key.to_owned(), problem: KeyProblem::Unavailable, message }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const OWNER: Uid = Uid(9);
+
+    /// The keys 1 and 2 are destroyed, and 3 is enabled. Each row is a data key's number, key and earlier keys.
+    fn index(rows: &[(u8, u64, &[u64])]) -> KeyIndex {
+        let mut index = KeyIndex::default();
+        for (uid, state) in [(1, KeyState::Destroyed), (2, KeyState::Destroyed), (3, KeyState::Enabled)] {
+            let spec = codec::encode(&KeySpec { state: state.into(), ..KeySpec::default() });
+            index.put_resource(&ResourceRow { uid, kind: KIND.to_owned(), spec, ..ResourceRow::default() });
+        }
+        for (number, encryption_key, earlier) in rows {
+            index.put_data_key(DataKeyRow {
+                key_id: Bytes::copy_from_slice(KeyId::from_random([*number; 12]).as_bytes()),
+                bus_uid: OWNER.0,
+                created_at: u64::from(*number),
+                encryption_key: *encryption_key,
+                earlier_keys: earlier.to_vec(),
+                ..DataKeyRow::default()
+            });
+        }
+        index
+    }
+
+    fn uids<'a>(keys: impl Iterator<Item = &'a Arc<EncryptionKey>>) -> Vec<u64> {
+        keys.map(|key| key.uid.0).collect()
+    }
+
+    #[test]
+    fn a_key_guards_its_rewrapped_data_without_being_needed() {
+        let before = index(&[(1, 1, &[]), (2, 3, &[])]);
+        assert_eq!([uids(before.used_by(OWNER)), uids(before.guards_of(OWNER))], [vec![1, 3], vec![3]]);
+        let updated = index(&[(1, 1, &[]), (2, 3, &[]), (1, 2, &[1]), (1, 3, &[1, 2])]);
+        let loaded = index(&[(2, 3, &[]), (1, 3, &[1, 2])]);
+        for after in [updated, loaded] {
+            assert_eq!([uids(after.used_by(OWNER)), uids(after.guards_of(OWNER))], [vec![3], vec![3, 1, 2]]);
+            assert_eq!(uids(after.guards_of_data_key(KeyId::from_random([1; 12]))), [3, 1, 2]);
+            assert_eq!(uids(after.rewrapped_with(Uid(1))), [2, 3]);
+            assert_eq!([1, 3].map(|key| after.owners_under(Uid(key)).collect::<Vec<_>>()), [vec![], vec![(OWNER, 2)]]);
+        }
     }
 }

@@ -356,7 +356,16 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
     ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
     ("bascule.admin.v1.Console", &[("CreateConsoleLink", false)]),
     ("bascule.admin.v1.RoleTokens", &[("DescribeRoleTokenIssuer", false), ("RotateRoleTokenKey", true)]),
-    ("bascule.admin.v1.Rotation", &[("StartRotation", true), ("DescribeRotation", false), ("RetireOldKeys", true)]),
+    (
+        "bascule.admin.v1.Rotation",
+        &[
+            ("StartRotation", true),
+            ("DescribeRotation", false),
+            ("RewrapUnderRootKey", true),
+            ("DestroyOldRootKeys", true),
+            ("RetireOldKeys", true),
+        ],
+    ),
     (
         "bascule.admin.v1.AuditProofs",
         &[
@@ -479,6 +488,7 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("CancelKeyDeletion", true),
             ("DestroyEncryptionKey", true),
             ("RotateDataKeys", true),
+            ("RewrapDataKeys", true),
             ("EnableKeyRotation", true),
             ("DisableKeyRotation", true),
         ],

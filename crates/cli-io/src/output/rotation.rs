@@ -59,6 +59,7 @@ const fn describe(step: RotationStep) -> &'static str {
         RotationStep::ActivateRootKey => "activating the new root key",
         RotationStep::ReplaceDataKeys => "replacing data keys",
         RotationStep::EraseTransferFiles => "erasing temporary key files",
+        RotationStep::DestroyRootKeys => "destroying old root keys",
         RotationStep::Retire => "retiring old keys",
     }
 }

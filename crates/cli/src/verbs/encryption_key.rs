@@ -1,5 +1,8 @@
 //! `bascule encryption-key`: customer-managed keys for buses, archives, queues and connections.
 
+mod rewrap;
+mod usage;
+
 use clap::{ArgGroup, Args};
 
 use bascule_api::v1::{
@@ -15,7 +18,6 @@ use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::commands;
-use crate::verbs::resource::one;
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
 /// Sends a request that names a key, and reports that the key was `$done`.
@@ -25,6 +27,17 @@ macro_rules! change_state {
         let response =
             send_change!(client, $key.writing, $request { name: $key.name.clone() $(, $field: $value)? });
         Ok($key.outcome($done, response.encryption_key.as_ref(), response.control_index))
+    }};
+}
+
+/// Like `change_state`, for a change that makes data unreadable. It also shows which.
+macro_rules! withdraw {
+    ($ctx:ident, $key:ident, $request:ident, $done:expr $(, $field:ident: $value:expr)?) => {{
+        let client = $ctx.connector.connect().await?;
+        let response =
+            send_change!(client, $key.writing, $request { name: $key.name.clone() $(, $field: $value)? });
+        let outcome = $key.outcome($done, response.encryption_key.as_ref(), response.control_index);
+        Ok(usage::added_to(outcome, response.encryption_key))
     }};
 }
 
@@ -44,8 +57,15 @@ commands! {
         name: String,
     } reading => {
         let request = DescribeEncryptionKeyRequest { name, allow_stale: reading.allow_stale };
-        Ok(CliOutcome::done(one(&ctx.connector.connect().await?.read(request).await?)))
+        Ok(CliOutcome::done(usage::described(ctx.connector.connect().await?.read(request).await?)))
     };
+    /// Show what would be unreadable without a key
+    Usage {
+        /// Name, ARN or `alias/NAME`
+        name: String,
+    } reading => usage::show(name, reading.allow_stale, ctx).await;
+    /// Move what a key protects to the key that its resources have now; exits with 1 if something still needs it
+    Rewrap(args: rewrap::Rewrap) => rewrap::run(args, ctx).await;
     /// Update a key's description, policy or cache time
     #[command(group = ArgGroup::new("change").required(true).multiple(true)
         .args(["description", "policy", "cache_seconds"]))]
@@ -64,7 +84,7 @@ commands! {
     /// Stop rotating a key automatically
     DisableRotation(it: Key) => change_state!(ctx, it, DisableKeyRotationRequest, "set to rotate only on demand");
     /// Stop all use of a key: puts and reads fail, and deliveries wait
-    Disable(it: Key) => change_state!(ctx, it, DisableEncryptionKeyRequest, "disabled");
+    Disable(it: Key) => withdraw!(ctx, it, DisableEncryptionKeyRequest, "disabled");
     /// Enable a disabled key
     Enable(it: Key) => change_state!(ctx, it, EnableEncryptionKeyRequest, "enabled");
     /// Disable a key, and destroy it after a waiting period
@@ -74,7 +94,7 @@ commands! {
         /// The waiting period, 7 to 30 days [default: 30]
         #[arg(long)]
         days: Option<u32>,
-    } => change_state!(
+    } => withdraw!(
         ctx, key, ScheduleKeyDeletionRequest, "disabled and scheduled for deletion", pending_window_in_days: days
     );
     /// Cancel a scheduled deletion; the key stays disabled
@@ -163,13 +183,18 @@ async fn destroy(key: Key, yes: bool, accept_missing: bool, ctx: &CliContext) ->
     if !yes && !key.writing.validate_only {
         let problem = format!(
             "it is required, because all data under this key will be permanently lost; \
-             `bascule encryption-key describe {}` shows what uses it",
+             `bascule encryption-key usage {}` shows what needs it",
             key.name
         );
-        return Err(Error::Argument { flag: "--yes", problem });
+        let error = Error::Argument { flag: "--yes", problem };
+        // The refusal stands even if the caller may not describe the key.
+        return match usage::show(key.name, false, ctx).await {
+            Ok(usage) => Ok(usage.with_error(error)),
+            Err(_) => Err(error),
+        };
     }
     let done = "marked for destruction; `bascule encryption-key describe` shows when it is DESTROYED";
-    change_state!(ctx, key, DestroyEncryptionKeyRequest, done, accept_missing: accept_missing)
+    withdraw!(ctx, key, DestroyEncryptionKeyRequest, done, accept_missing: accept_missing)
 }
 
 fn read_policy(policy: Option<String>, ctx: &mut CliContext) -> Result<Option<String>, Error> {

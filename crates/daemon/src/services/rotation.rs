@@ -23,7 +23,7 @@ use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::time::Millis;
 use bascule_replication::groups::Groups;
 use bascule_replication::transport::limits::{RECHECK_INTERVAL_MS, REPLACED_GRACE_MS};
-use bascule_routing::keys::rotation as data_keys;
+use bascule_routing::keys::{root_rewrap, rotation as data_keys};
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_statemachine::codec::control::rotation::{
     Rotate, RotationAction, RotationReport, RotationState, RotationStep, StepPreparation,
@@ -215,6 +215,13 @@ impl RotationWorker {
                 self.wait_for_data_keys(state.step_at).await?;
             }
             RotationStep::EraseTransferFiles => self.erase(&state.transfer_files).await?,
+            RotationStep::DestroyRootKeys => {
+                // Each node checks for itself, because this cannot be undone.
+                if let Some(obstacle) = root_rewrap::obstacle(view, &self.files.keys.root) {
+                    return Err(format!("the cluster {obstacle}"));
+                }
+                self.blocking(RotatedFiles::destroy_earlier_root_keys).await?;
+            }
             RotationStep::Retire => {
                 self.change_token_keys(token_keys::retire).await?;
                 if !self.files.status.summary().old_issuers.is_empty() {

@@ -150,12 +150,13 @@ fn change(record: &Value) -> Option<Meaning> {
         _ if !is_made => return None,
         "CreateAccessKey" => ("AccessKeyChanged", Severity::Medium),
         "UpdateAccessKey" | "DeleteAccessKey" => ("AccessKeyChanged", Severity::Low),
-        "DisableEncryptionKey" | "ScheduleKeyDeletion" | "DestroyEncryptionKey" => {
+        "DisableEncryptionKey" | "ScheduleKeyDeletion" | "DestroyEncryptionKey" | "DestroyOldRootKeys" => {
             ("EncryptionKeyChanged", Severity::High)
         }
         "EnableEncryptionKey"
         | "CancelKeyDeletion"
         | "RotateEncryptionKey"
+        | "RewrapDataKeys"
         | "DisableKeyRotation"
         | "UpdateKeyAlias" => ("EncryptionKeyChanged", Severity::Low),
         _ if POLICY_OPERATIONS.split_ascii_whitespace().any(|it| it == operation)

@@ -1,6 +1,6 @@
 //! The permissions that this feature's requests need.
 
-use bascule_permissions::encryption_keys::key;
+use bascule_permissions::encryption_keys::{key, use_key};
 use bascule_permissions::operation::{Operation, OperationRequest};
 use bascule_permissions::{Access, Accesses, requires_permission};
 
@@ -12,6 +12,7 @@ requires_permission! {
     ListEncryptionKeys: scope.everything();
     RotateEncryptionKey | EnableKeyRotation | DisableKeyRotation | DisableEncryptionKey | EnableEncryptionKey
     | ScheduleKeyDeletion | CancelKeyDeletion: key(&request.name, scope);
+    RewrapUnderRootKey | DestroyOldRootKeys: scope.whole_cluster();
     RotateDataKeys: match request.all {
         true => scope.whole_cluster(),
         false => scope.by_arn(&request.resource_arn),
@@ -32,6 +33,11 @@ requires_permission! {
         }
         let policy = Access::to("kms:PutKeyPolicy", request.resource(scope));
         Accesses::one(policy).and(request.description.is_some().then_some(access))
+    };
+    RewrapDataKeys: key(&request.name, scope) => {
+        let old = request.resource(scope);
+        let encrypt = use_key(Some(request.destination_key.as_str()), &old, scope);
+        Accesses::one(access).and([Access::to("kms:Decrypt", old)]).and(encrypt)
     };
     // A policy written for AWS that denies deletion also denies this operation, which AWS does not have.
     DestroyEncryptionKey: key(&request.name, scope) => {

@@ -7,5 +7,7 @@
 mod aliases;
 mod changes;
 mod reads;
+mod rewrap;
+mod root_keys;
 mod rotate_data_keys;
 mod to_api;

@@ -1,7 +1,7 @@
 //! Customer-managed keys and their aliases.
 //!
 //! In: validated requests.
-//! Out: commands that change keys or give resources new data keys.
+//! Out: commands that change keys, give resources new data keys, or move data keys to another key.
 //! Never: returning key material.
 
 mod access;
@@ -12,4 +12,5 @@ bascule_handlers::feature! {
     CreateEncryptionKey DescribeEncryptionKey UpdateEncryptionKey RotateEncryptionKey DisableEncryptionKey
     EnableEncryptionKey ScheduleKeyDeletion CancelKeyDeletion ListEncryptionKeys EnableKeyRotation DisableKeyRotation
     CreateKeyAlias DescribeKeyAlias UpdateKeyAlias DeleteKeyAlias ListKeyAliases DestroyEncryptionKey RotateDataKeys
+    RewrapDataKeys RewrapUnderRootKey DestroyOldRootKeys
 }

@@ -117,6 +117,26 @@ fn a_root_key_file_without_its_earlier_lines_is_refused() {
 }
 
 #[test]
+fn a_node_starts_and_reads_its_rows_at_each_step_of_destroying_root_keys() {
+    let files = KeyFilesOnDisk::new();
+    let (first, live) = (files.start(), files.start());
+    let shrink = || {
+        let (root, keys) = files.load();
+        root.keep_required(&keys, &files.path(), &Seal::default()).unwrap();
+        files.start().root.ids()
+    };
+    for byte in [2, 3] {
+        files.distribute(&live, byte);
+        files.change(&live, NodeKeys::activate_newest);
+        assert_eq!(shrink().len(), 2, "a key that is still required stays");
+        files.change(&live, NodeKeys::release_earlier_roots);
+        assert_eq!(accepts(&files.start(), &first), [true; 3]);
+        assert_eq!(shrink(), [files.root(byte).id()]);
+        assert_eq!([accepts(&files.start(), &first), accepts(&files.start(), &live)], [[true; 3]; 2]);
+    }
+}
+
+#[test]
 fn root_key_files_from_editors_are_read_and_damaged_ones_are_refused() {
     let files = KeyFilesOnDisk::new();
     let [one, two] = [1, 2].map(|byte| String::from_utf8(files.root(byte).text().to_vec()).unwrap());

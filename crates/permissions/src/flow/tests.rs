@@ -45,6 +45,7 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
         "it manages keys or the cluster",
         "CreateEncryptionKey UpdateEncryptionKey RotateEncryptionKey DisableEncryptionKey EnableEncryptionKey \
          ScheduleKeyDeletion CancelKeyDeletion EnableKeyRotation DisableKeyRotation DestroyEncryptionKey \
+         RewrapDataKeys RewrapUnderRootKey DestroyOldRootKeys \
          RotateDataKeys UpdateQuotas CreateJoinToken DeleteJoinToken FinishUpgrade HoldUpgrade ResumeUpgrade \
          RevokeCertificate StartRotation RetireOldKeys RotateRoleTokenKey DrainNode ResumeNode RemoveNode \
          UpdateClusterSettings UpdateAccountQuotas AcknowledgeAuditLoss GrowCluster",

@@ -194,6 +194,9 @@ operations! {
     ListKeyAliases "kms:ListAliases" reads [];
     DestroyEncryptionKey "bascule:DestroyKey" changes [ENCRYPTION_KEY];
     RotateDataKeys "bascule:RotateDataKeys" changes [BUS, QUEUE, ARCHIVE, LOG_GROUP, CLUSTER];
+    RewrapDataKeys "bascule:RewrapDataKeys" changes [ENCRYPTION_KEY];
+    RewrapUnderRootKey "bascule:RewrapUnderRootKey" changes [CLUSTER];
+    DestroyOldRootKeys "bascule:DestroyOldRootKeys" changes [CLUSTER];
     LookupEvents "cloudtrail:LookupEvents" reads [];
     TailAuditRecords "cloudtrail:LookupEvents" reads [];
     TailEvents "bascule:TailEvents" reads [BUS];

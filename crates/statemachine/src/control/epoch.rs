@@ -162,7 +162,11 @@ pub(super) fn resource(row: &ResourceRow) -> AuthFingerprint {
 
 /// Fingerprints the choice of a customer-managed key, which readers need permission for. Empty for a rotation.
 pub(super) fn data_key(row: &DataKeyRow) -> AuthFingerprint {
-    if row.changes_key { one(EpochOwner::Account(row.account), &row.encryption_key) } else { AuthFingerprint::new() }
+    if row.changes_key || !row.earlier_keys.is_empty() {
+        one(EpochOwner::Account(row.account), &row.encryption_key)
+    } else {
+        AuthFingerprint::new()
+    }
 }
 
 /// Fingerprints the organization's ids, the root's policies and the cluster's settings.

@@ -51,6 +51,7 @@ mod resource_policy;
 mod resource_users;
 mod resource_versions;
 pub mod restore;
+mod rewrap;
 mod role;
 mod rotation;
 mod rule;
@@ -245,6 +246,7 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::ChangeKey(change) => encryption_key::change(ctx, change),
         Kind::SetDataKey(set) => data_key::set(ctx, set),
         Kind::ReencryptSecret(secret) => data_key::reencrypt(ctx, secret),
+        Kind::RewrapDataKeys(command) => rewrap::apply(ctx, command),
         Kind::PutResource(put) => resource::put(ctx, put),
         Kind::DeleteResource(key) => resource::delete(ctx, key),
         Kind::Grow(grow) => growth::grow(ctx, *grow),

@@ -56,6 +56,8 @@ codes! {
     ScheduleTargets = 72, "different schedule targets per account";
     GroupCountRange = 80, "it must be {} to {}: shard groups cannot be removed";
     KeyGroupCountRange = 81, "it must be {} to {}: a cluster cannot have fewer key groups than now, or more than shard groups";
+    RootKeyUnsettled = 220, "is rotating its keys. Wait with `bascule cluster rotation status --wait 600`, and try again.";
+    RewrapNeedsKey = 221, "is {}. Both keys must be enabled for a rewrap";
 }
 
 impl RefusalCode {

@@ -95,6 +95,7 @@ impl Subjects<'_> {
             | Kind::AnnounceNode(_)
             | Kind::AnchorAuditLog(_)
             | Kind::Assign(_)
+            | Kind::RewrapDataKeys(_)
             | Kind::ReencryptSecret(_) => Ok(None),
         }
     }

@@ -9,6 +9,7 @@ use crate::codec::control::rotation::{
 use crate::codec::control::rows::NodeRow;
 use crate::codec::control::{ChangeNode, NodeState};
 use crate::control::command_context::{CommandAbort, CommandContext};
+use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
 use crate::control::{Error, cluster, membership};
 use crate::level::Feature;
@@ -24,6 +25,10 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
         RotationAction::Retire(step_at) if *step_at != state.step_at => {
             return Err(refuse(ctx, "has rotated its keys meanwhile: try again."));
         }
+        RotationAction::DestroyRootKeys(step_at) if state.step().is_some() || *step_at != state.step_at => {
+            return Err(ctx.invalid_state(Kind::Cluster, cluster::id(ctx), RefusalCode::RootKeyUnsettled, &[]).into());
+        }
+        RotationAction::DestroyRootKeys(_) => start(ctx, &mut state, vec![RotationStep::DestroyRootKeys], 0),
         RotationAction::Start(scope) => start(ctx, &mut state, steps(*scope), 0),
         RotationAction::Retire(_) => start(ctx, &mut state, vec![RotationStep::Retire], 0),
         RotationAction::Prepare(prepared) => prepare(ctx, &mut state, prepared)?,
@@ -44,8 +49,9 @@ pub(super) fn change_node(
         let mut state = ctx.meta.rotation.take().unwrap_or_default();
         state.reports.retain(|report| report.node != change.node);
         // These steps must finish, or the nodes would differ in which keys they use and accept.
-        let unfinished =
-            state.step().filter(|step| matches!(step, RotationStep::ActivateRootKey | RotationStep::Retire));
+        let unfinished = state.step().filter(|step| {
+            matches!(step, RotationStep::ActivateRootKey | RotationStep::Retire | RotationStep::DestroyRootKeys)
+        });
         let everything = steps(RotationScope { root_key: true, authority: true, node_certificates: true });
         start(ctx, &mut state, unfinished.into_iter().chain(everything).collect(), change.node);
         ctx.meta.rotation = Some(state);

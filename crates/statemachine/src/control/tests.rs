@@ -19,6 +19,7 @@ mod principals;
 mod requests;
 mod resource_relations;
 mod resources;
+mod rewrap;
 mod schedules;
 mod settings;
 

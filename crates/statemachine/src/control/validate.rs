@@ -23,6 +23,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::ChangeKey(command) => command.change.is_some(),
         Kind::SetDataKey(command) => command.owner.is_some(),
         Kind::ReencryptSecret(_)
+        | Kind::RewrapDataKeys(_)
         | Kind::CreateJoinToken(_)
         | Kind::DeleteJoinToken(_)
         | Kind::RevokeCertificates(_)

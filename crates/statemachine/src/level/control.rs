@@ -138,6 +138,7 @@ levels! {
         UpdateAccountQuotas: AccountQuotas,
         ReleaseIdentity: UniqueIdentities,
         RecordRuns: ScheduleRuns,
+        RewrapDataKeys: Rewrapping,
         Grow: Growth, AdvanceGrowth: Growth,
     };
     enum credentials::StoredParameterLocation: Base { Unspecified, Header, Query, Body };
@@ -195,6 +196,7 @@ levels! {
     };
     struct keys::Rotation: EncryptionKeys { uid, bus, epoch, connection: ConnectionLogins };
     struct keys::ReencryptSecret: EncryptionKeys { user, uid, encrypted };
+    struct keys::RewrapDataKeys: Rewrapping { data_keys, from, to, to_version, step_at };
     enum NodeState: Base { Unspecified, Joining, Active, Draining, Leaving, Gone };
     struct NodeFacts: Base { address, api_address, names, build, format, serial };
     struct CreateJoinToken: Base { id, secret_hash, life_ms, zone };
@@ -258,7 +260,7 @@ levels! {
     struct ResourceKey: GenericResources { kind, name };
     enum rotation::RotationStep: Rotation {
         Unspecified, DistributeAuthority, IssueCertificates, Reconnect, RestrictPeers, DistributeRootKey,
-        ActivateRootKey, ReplaceDataKeys, EraseTransferFiles, Retire,
+        ActivateRootKey, ReplaceDataKeys, EraseTransferFiles, Retire, DestroyRootKeys: Rewrapping,
     };
     struct rotation::RotationState: Rotation {
         steps as rotation::RotationStep, step_at, prepared, reports, transfer_files, removed_node, started_ms,
@@ -268,7 +270,7 @@ levels! {
     struct rotation::RotationReport: Rotation { node, finished_step_at, problem, old_clients };
     struct rotation::RotationScope: Rotation { root_key, authority, node_certificates };
     struct rotation::Rotate: Rotation { action };
-    oneof rotation::RotationAction: Rotation { Start, Retire, Prepare, Report };
+    oneof rotation::RotationAction: Rotation { Start, DestroyRootKeys: Rewrapping, Retire, Prepare, Report };
 }
 
 /// An older leader would never fire a rule whose schedule it cannot parse.

@@ -39,7 +39,7 @@ levels! {
     struct DataKeyRow: Base {
         key_id, wrapped, bus_uid, key_identifier, created_ms, created_at: EncryptionKeys, account: EncryptionKeys,
         encryption_key: EncryptionKeys, key_version: EncryptionKeys, changes_key: EncryptionKeys,
-        rotates_all: EncryptionKeys,
+        rotates_all: EncryptionKeys, earlier_keys: Rewrapping,
     };
     struct RequestRow: Base { account, operation, request, content, answered_ms, reply, subject: ReusableRequestIds };
     struct RequestSubject: ReusableRequestIds { name, uid, state };

@@ -80,6 +80,9 @@ fn aliases() -> Vec<Row> {
 fn states() -> Vec<Row> {
     vec![
         row!(RotateDataKeys { resource_arn: full(BUS) } => [("bascule:RotateDataKeys", BUS)]),
+        row!(RewrapDataKeys { name: text("k"), destination_key: text("new") } => [
+            ("bascule:RewrapDataKeys", KEY), ("kms:Decrypt", KEY), ("kms:GenerateDataKey", "kms:key/new"),
+        ]),
         row!(DisableEncryptionKey { name: text("k") } => [("kms:DisableKey", KEY)]),
         row!(EnableEncryptionKey { name: text("k") } => [("kms:EnableKey", KEY)]),
         row!(ScheduleKeyDeletion { name: text("k") } => [("kms:ScheduleKeyDeletion", KEY)]),

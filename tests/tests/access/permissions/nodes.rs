@@ -6,6 +6,7 @@ use bascule_api::admin::v1::{
     GetAuditManifestRequest, GetAuditPublicKeyRequest, LookupEventsRequest, ReadAuditLogRequest, RetireOldKeysRequest,
     RotateRoleTokenKeyRequest, StartRotationRequest, TailAuditRecordsRequest,
 };
+use bascule_api::admin::v1::{DestroyOldRootKeysRequest, RewrapUnderRootKeyRequest};
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 
@@ -82,12 +83,15 @@ fn certificates(cluster: &str) -> [Row; 2] {
 }
 
 /// Rows for the rotation of the cluster's keys. They are dry runs, because one change would block the next.
-fn rotation(cluster: &str) -> [Row; 3] {
+fn rotation(cluster: &str) -> [Row; 5] {
     let start = StartRotationRequest { root_key: true, validate_only: true, ..StartRotationRequest::default() };
     let retire = RetireOldKeysRequest { validate_only: true, ..RetireOldKeysRequest::default() };
     let describe = DescribeRotationRequest::default();
+    let destroy = DestroyOldRootKeysRequest { validate_only: true, ..DestroyOldRootKeysRequest::default() };
     [
         row(&start, &[("bascule:StartRotation", cluster)]),
+        row(&RewrapUnderRootKeyRequest::default(), &[("bascule:RewrapUnderRootKey", cluster)]),
+        row(&destroy, &[("bascule:DestroyOldRootKeys", cluster)]),
         row(&describe, &[("bascule:DescribeRotation", cluster)]),
         row(&retire, &[("bascule:RetireOldKeys", cluster)]),
     ]

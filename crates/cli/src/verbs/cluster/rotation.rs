@@ -1,10 +1,14 @@
 //! `bascule cluster rotation`: rotates the cluster's own keys, shows the progress, and retires the old keys.
 
+mod root_keys;
+
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
 
-use bascule_api::admin::v1::{DescribeRotationRequest, RetireOldKeysRequest, StartRotationRequest};
+use bascule_api::admin::v1::{
+    DescribeRotationRequest, DestroyOldRootKeysRequest, RetireOldKeysRequest, StartRotationRequest,
+};
 use bascule_cli_io::client::{ApiClient, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
@@ -29,6 +33,16 @@ pub enum Verb {
         /// What to rotate
         #[arg(required = true, value_name = "WHAT")]
         what: Vec<Rotated>,
+        #[command(flatten)]
+        change: RotationArgs,
+    },
+    /// Move all data keys to the active root key; exits with 1 if something still needs an earlier one
+    Rewrap(WriteArgs),
+    /// Remove the earlier root keys from all nodes after a rewrap; without `--yes`, only check
+    DestroyRootKeys {
+        /// Destroy the keys instead of only checking
+        #[arg(long)]
+        yes: bool,
         #[command(flatten)]
         change: RotationArgs,
     },
@@ -83,6 +97,12 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
     let (change, control_index, checked) = match verb {
         // A stale view may not have the rotation yet, so a wait never uses one.
         Verb::Status { wait, reading } => return follow(client, ctx, wait, reading.allow_stale && wait == 0).await,
+        Verb::Rewrap(writing) => return root_keys::rewrap(client, writing).await,
+        Verb::DestroyRootKeys { yes, mut change } => {
+            change.writing.validate_only |= !yes;
+            let response = send_change!(client, change.writing, DestroyOldRootKeysRequest {});
+            (change, response.control_index, root_keys::DESTROY_HINT)
+        }
         Verb::Start { what, change } => {
             let [root_key, authority, node_certificates] =
                 [Rotated::RootKey, Rotated::Ca, Rotated::NodeCertificates].map(|it| what.contains(&it));

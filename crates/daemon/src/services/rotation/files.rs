@@ -133,6 +133,24 @@ impl RotatedFiles {
             .map_err(|error| error.chain())
     }
 
+    /// Removes the root keys before the active one from `keys.root` and from memory. The `keys` file stops requiring
+    /// them first, so that the node can start after a crash in between.
+    pub(super) fn destroy_earlier_root_keys(&self) -> Result<(), String> {
+        self.change_keys(NodeKeys::release_earlier_roots)?;
+        let shrink = || -> Result<(), Error> {
+            let _lock = self.renewal.lock_files();
+            let root = self.load_root()?;
+            let keys = NodeKeys::load(&self.data, self.cluster, &root)?;
+            Ok(root.keep_required(&keys, &self.root_key, &self.seal)?)
+        };
+        shrink().map_err(|error| {
+            let by_hand = format!(", or delete all its lines but the one that ends with `{}`", self.keys.root.id());
+            let by_hand = if self.seal.is_plain() { by_hand.as_str() } else { "" };
+            format!("{}; make the folder of `keys.root` writable{by_hand}", error.chain())
+        })?;
+        self.change_keys(|_| ())
+    }
+
     /// Changes the `keys` file in the data folder, and then the keys in use.
     pub(super) fn change_keys(&self, change: fn(&mut NodeKeys)) -> Result<(), String> {
         let changed = self.try_change_keys(|keys| {

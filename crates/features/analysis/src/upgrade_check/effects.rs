@@ -236,6 +236,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             "For the old behavior, give such ids the prefix `once-`.",
         )],
     ),
+    (Feature::Rewrapping, ON_REQUEST),
     (Feature::RoleCertificates, ON_REQUEST),
     (Feature::RsaRoleTokens, ON_REQUEST),
     (Feature::ScheduleAttributes, ON_REQUEST),

@@ -107,7 +107,7 @@ fn check_rotation(_: &Authorized, request: &v1::EnableKeyRotationRequest) -> Res
 }
 
 /// Rewords a state machine error about the generic resource that stores the key.
-fn about_key(refusal: Refusal, name: &str) -> Refusal {
+pub(super) fn about_key(refusal: Refusal, name: &str) -> Refusal {
     if refusal.resource.as_ref().is_none_or(|about| about.kind != Noun::Resource.word()) {
         return refusal;
     }

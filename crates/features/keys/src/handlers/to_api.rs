@@ -5,7 +5,7 @@ use bascule_api::time::timestamp;
 use bascule_api::v1;
 use bascule_ingress::services::Services;
 use bascule_model::time::Millis;
-use bascule_routing::keys::owners::Owner;
+use bascule_routing::keys::usage;
 use bascule_statemachine::codec::control::keys::{KIND, KeyState};
 use bascule_view::{EncryptionKey, View};
 
@@ -48,14 +48,15 @@ pub(super) fn summary(view: &View, key: &EncryptionKey) -> Result<v1::Encryption
         rotation_period_in_days: spec.rotation_days,
         next_rotation_time: time(spec.next_rotation_ms).filter(|_| !spec.state().is_final()),
         rotations: Vec::new(),
+        usage: None,
     })
 }
 
 /// Converts a key with its policy, its users and its rotations.
 pub(super) fn details(view: &View, key: &EncryptionKey) -> Result<v1::EncryptionKey, Refusal> {
-    let scope = &Services::cluster(view)?.scope;
-    let uses = |owner: &Owner<'_>| view.keys.used_by(owner.uid()).any(|used| used.uid == key.uid);
-    let users = Owner::all(view, key.account).filter(uses).take(USED_BY_LIMIT_COUNT);
+    let usage = key_usage(view, key)?;
+    let owners = usage.dependents.iter().filter(|it| it.data_key_count > 0);
+    let used_by = owners.map(|it| it.arn.clone()).collect();
     let rotations = key.spec.rotations.iter().map(|past| v1::KeyRotation {
         rotation_time: Some(timestamp(Millis(past.time_ms))),
         automatic: past.is_automatic,
@@ -63,7 +64,30 @@ pub(super) fn details(view: &View, key: &EncryptionKey) -> Result<v1::Encryption
     Ok(v1::EncryptionKey {
         rotations: rotations.collect(),
         policy: view.resource(KIND, key.account, &key.name).map(|it| it.document.clone()).unwrap_or_default(),
-        used_by: users.map(|owner| owner.arn(scope)).collect(),
+        used_by,
+        usage: Some(usage),
         ..summary(view, key)?
     })
+}
+
+/// Converts what needs a key.
+pub(super) fn key_usage(view: &View, key: &EncryptionKey) -> Result<v1::KeyUsage, Refusal> {
+    let found = usage::of(view, &Services::cluster(view)?.scope, key);
+    let dependent_count = count(found.dependents.len());
+    let dependents = found.dependents.into_iter().take(USED_BY_LIMIT_COUNT).map(|it| v1::KeyDependent {
+        arn: it.arn,
+        source_arn: it.source_arn,
+        current_key: it.current_key,
+        data_key_count: it.data_key_count,
+    });
+    Ok(v1::KeyUsage {
+        data_key_count: found.data_key_count,
+        dependents: dependents.collect(),
+        dependent_count,
+        deleted_resource_count: found.deleted_count,
+    })
+}
+
+pub(super) fn count(length: usize) -> u32 {
+    u32::try_from(length).unwrap_or(u32::MAX)
 }

@@ -22,7 +22,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::error::PayloadCryptoError;
 use bascule_routing::event_text::{TextPermit, TextReader};
-use bascule_routing::move_tasks::message_key;
+use bascule_routing::move_tasks::message_keys;
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::runs::RunFacts;
 use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement, public_sequence};
@@ -244,10 +244,11 @@ impl Handlers {
                 waiting.push(message);
                 continue;
             }
-            if let Some(key) = message_key(view, &message.message)
-                && let Err(refusal) = keys.entry(key.uid).or_insert_with(|| permit.authorize_message_key(key))
-            {
-                failure = Some(refusal.clone());
+            let denial = message_keys(view, &message.message).find_map(|key| {
+                keys.entry(key.uid).or_insert_with(|| permit.authorize_message_key(key)).as_ref().err().cloned()
+            });
+            if denial.is_some() {
+                failure = denial;
                 waiting.push(message);
                 continue;
             }

@@ -13,7 +13,7 @@ use bascule_delivery::context::DeliveryContext;
 use bascule_model::arn::Arn;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::event_text::{TextPermit, TextReader};
-use bascule_routing::move_tasks::{RATE_LIMIT_PER_SECOND, message_key};
+use bascule_routing::move_tasks::{RATE_LIMIT_PER_SECOND, message_keys};
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::fifo_group;
 use bascule_routing::queue_space::SizeSources;
@@ -210,8 +210,7 @@ impl Round<'_> {
     fn permit(&self, task: &MoveTask, queue: &Queue, message: &StoredMessage) -> Result<Permit, Obstacle> {
         let source = self.view.queue_by_uid(self.source).ok_or_else(|| wait("the dead-letter queue was deleted"))?;
         let (sender, to) = (Sender::move_task(self.view, source, task.starter.as_ref()), Destination::Queue(queue));
-        let key = message_key(self.view, message);
-        if key.is_some_and(|key| !sender.may_decrypt(self.view, key, self.context.clock.wall())) {
+        if message_keys(self.view, message).any(|key| !sender.may_decrypt(self.view, key, self.context.clock.wall())) {
             return Err(Obstacle::Skip(KEY_DENIED));
         }
         let decided = sender.decide(self.view, to, None, self.context.clock.wall(), |_, _| {});

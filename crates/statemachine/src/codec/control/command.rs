@@ -56,7 +56,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 99, 110, 111, 112, 120, 125, 135, 150, 155, 156, 157, 158, 161, 165, 166"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 99, 110, 111, 112, 120, 125, 135, 150, 155, 156, 157, 158, 161, 165, 166, 220"
     )]
     pub kind: Option<Kind>,
 }
@@ -308,6 +308,9 @@ pub enum Kind {
     /// Moves an access key's secret to another data key. Since feature level 1.
     #[prost(message, tag = "112")]
     ReencryptSecret(ReencryptSecret),
+    /// Moves data keys to another wrapping key. Since feature level 4.
+    #[prost(message, tag = "220")]
+    RewrapDataKeys(super::keys::RewrapDataKeys),
     /// Stores the head of a node's audit log. Since feature level 1.
     #[prost(message, tag = "125")]
     AnchorAuditLog(AnchorAuditLog),

@@ -287,3 +287,23 @@ pub struct ReencryptSecret {
     #[prost(bytes = "bytes", tag = "3")]
     pub encrypted: Bytes,
 }
+
+/// Stores existing data keys as another key wraps them. The data that they encrypt is not touched. Since feature level 4.
+#[derive(Clone, PartialEq, Message)]
+pub struct RewrapDataKeys {
+    /// The data keys in their new form. One that `from` no longer wraps is skipped.
+    #[prost(message, repeated, tag = "1")]
+    pub data_keys: Vec<DataKey>,
+    /// The name of the customer-managed key that wraps them now. Empty for an earlier root key.
+    #[prost(string, tag = "2")]
+    pub from: String,
+    /// The name of the customer-managed key that wraps the new form. Empty for the active root key.
+    #[prost(string, tag = "3")]
+    pub to: String,
+    /// The version of that key.
+    #[prost(uint32, tag = "4")]
+    pub to_version: u32,
+    /// For the root key: the step of the cluster's rotation at which it was the active one.
+    #[prost(uint64, tag = "5")]
+    pub step_at: u64,
+}

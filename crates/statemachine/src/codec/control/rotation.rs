@@ -25,6 +25,8 @@ pub enum RotationStep {
     ReplaceDataKeys = 7,
     /// Nodes erase the files that carried the new keys.
     EraseTransferFiles = 8,
+    /// Nodes erase the root keys before the active one.
+    DestroyRootKeys = 220,
     /// Nodes stop accepting client certificates, sessions and handles that were issued under earlier keys.
     Retire = 9,
 }
@@ -71,6 +73,12 @@ impl RotationState {
     #[must_use]
     pub fn step(&self) -> Option<RotationStep> {
         self.steps().next()
+    }
+
+    /// Whether all nodes are known to have the same active root key.
+    #[must_use]
+    pub fn is_root_key_settled(&self) -> bool {
+        self.step().is_none_or(|step| step == RotationStep::DestroyRootKeys)
     }
 
     /// Returns a node's last report.
@@ -135,7 +143,7 @@ pub struct RotationScope {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Rotate {
     /// Missing if a newer build wrote an unknown action.
-    #[prost(oneof = "RotationAction", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "RotationAction", tags = "1, 2, 3, 4, 220")]
     pub action: Option<RotationAction>,
 }
 
@@ -145,6 +153,9 @@ pub enum RotationAction {
     /// Starts a rotation.
     #[prost(message, tag = "1")]
     Start(RotationScope),
+    /// Destroys earlier root keys, unless [`RotationState::step_at`] differs from this value.
+    #[prost(uint64, tag = "220")]
+    DestroyRootKeys(u64),
     /// Retires earlier keys, unless [`RotationState::step_at`] differs from this value.
     #[prost(uint64, tag = "2")]
     Retire(u64),

@@ -434,6 +434,9 @@ pub struct DataKeyRow {
     /// Whether all older data keys of the cluster are to be replaced.
     #[prost(bool, tag = "25")]
     pub rotates_all: bool,
+    /// Uids of the customer-managed keys that wrapped it before. Their policies still decide who may read its data.
+    #[prost(uint64, repeated, tag = "220")]
+    pub earlier_keys: Vec<u64>,
 }
 
 /// Row of `Requests`. It normally holds a stored reply. Rows under the reserved account number instead index the

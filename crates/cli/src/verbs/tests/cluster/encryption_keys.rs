@@ -7,12 +7,22 @@ use tonic::{Request, Response, Status};
 
 use super::{MockCluster, gone};
 
+fn usage() -> KeyUsage {
+    let (bus, queue) = ("arn:aws:events:us-east-1:000000000000:event-bus/b", "arn:aws:sqs:us-east-1:000000000000:q");
+    let dependents = vec![
+        KeyDependent { arn: bus.into(), current_key: "new".into(), data_key_count: 1, ..Default::default() },
+        KeyDependent { arn: queue.into(), source_arn: bus.into(), ..Default::default() },
+    ];
+    KeyUsage { data_key_count: 2, dependents, dependent_count: 2, deleted_resource_count: 1 }
+}
+
 fn key(name: &str, state: KeyState) -> Result<EncryptionKey, Status> {
     let key = EncryptionKey {
         name: name.into(),
         state: state.into(),
         provider: "local".into(),
         version: 1,
+        usage: Some(usage()),
         ..Default::default()
     };
     gone("encryption key", name, key)
@@ -43,6 +53,8 @@ answers! { EncryptionKeys:
         |it| with!(DestroyEncryptionKeyResponse encryption_key: Some(key(&it.name, KeyState::Destroying)?));
     list_encryption_keys(ListEncryptionKeysRequest) -> ListEncryptionKeysResponse =
         |_| with!(ListEncryptionKeysResponse encryption_keys: vec![key("k", KeyState::Enabled)?]);
+    rewrap_data_keys(RewrapDataKeysRequest) -> RewrapDataKeysResponse =
+        |_| with!(RewrapDataKeysResponse rewrapped_count: 2, usage: Some(KeyUsage::default()));
     rotate_data_keys(RotateDataKeysRequest) -> RotateDataKeysResponse = |_| with!(RotateDataKeysResponse pending_count: 2);
 }
 

@@ -8,6 +8,8 @@ pub const LINES: &[(&str, &str)] = &[
     ("encryption-key destroy k --yes", "encryption-key destroy k"),
     ("encryption-key rotate-data-keys --all", "encryption-key rotate-data-keys"),
     ("encryption-key describe k", "encryption-key describe gone"),
+    ("encryption-key usage k", "encryption-key usage gone"),
+    ("encryption-key rewrap k --to new", "encryption-key rewrap k"),
     ("encryption-key rotate k", "encryption-key rotate gone"),
     ("encryption-key enable-rotation k --days 90", "encryption-key enable-rotation gone"),
     ("encryption-key disable-rotation k", "encryption-key disable-rotation gone"),

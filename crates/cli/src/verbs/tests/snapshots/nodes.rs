@@ -20,6 +20,8 @@ pub const LINES: &[(&str, &str)] = &[
     ("cluster remove 2", "cluster remove 1 --yes"),
     ("cluster replace 4 --yes", "cluster replace 3"),
     ("cluster rotation start ca root-key --wait 0", "cluster rotation start"),
+    ("cluster rotation rewrap", "cluster rotation rewrap root-key"),
+    ("cluster rotation destroy-root-keys", "cluster rotation destroy-root-keys --force"),
     ("cluster rotation status", "cluster rotation status --wait soon"),
     ("cluster rotation retire --force", "cluster rotation retire --yes"),
     ("node can-stop 2", "node can-stop 1"),
