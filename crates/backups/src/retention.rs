@@ -15,8 +15,8 @@ use crate::store::Store;
 use crate::upload::is_present;
 use crate::{Cause, Error};
 
-/// Decrypts an index, and returns the parts that it lists.
-pub type ReadIndex<'a> = &'a (dyn Fn(Bytes) -> Result<Vec<Part>, String> + Sync);
+/// Decrypts an index, and returns the parts that it lists. Returns `None` if its root key has been destroyed.
+pub type ReadIndex<'a> = &'a (dyn Fn(Bytes) -> Result<Option<Vec<Part>>, String> + Sync);
 
 /// What must stay.
 #[derive(Debug, Clone, Default)]
@@ -47,6 +47,9 @@ pub struct Remains {
 
 /// Deletes all that need not stay. A backup whose index is locked keeps its parts.
 ///
+/// A backup under a destroyed root key still opens with a saved copy of that key. It does not count as whole, and while
+/// it stays, so do all parts that it could list.
+///
 /// # Errors
 /// Fails, without deleting any part, if an index that stays cannot be read. Also fails if a deletion does, unless the
 /// location has refused it.
@@ -54,6 +57,7 @@ pub async fn prune(store: &Store, series: &Series, rule: Retention, read: ReadIn
     let (top, parts) = (store.list("").await?, store.list(&series.parts_folder()).await?);
     let (mut whole, mut listed, mut old) = (0, BTreeSet::new(), Vec::new());
     let (first_new, mut remains) = (series.index(rule.before), Remains::default());
+    let mut newest_closed: Option<String> = None;
     for name in top.keys().rev() {
         if name.strip_suffix(PARTIAL_END).is_some_and(|name| series.has_index(name) && *name < *first_new) {
             old.push(name);
@@ -62,7 +66,10 @@ pub async fn prune(store: &Store, series: &Series, rule: Retention, read: ReadIn
         } else if whole >= rule.keep && *name < first_new {
             old.push(name);
         } else {
-            let own = parts_of(store, name, read).await?;
+            let Some(own) = parts_of(store, name, read).await? else {
+                newest_closed = newest_closed.max(Some(name.clone()));
+                continue;
+            };
             if own.iter().all(|part| is_present(&parts, part) && !rule.damaged.contains(&part.name)) {
                 whole += usize::from(*name < first_new);
             } else {
@@ -77,18 +84,23 @@ pub async fn prune(store: &Store, series: &Series, rule: Retention, read: ReadIn
     }
     for name in delete(store, &old, &mut remains).await? {
         if series.has_index(&name) {
-            listed.extend(parts_of(store, &name, read).await?.into_iter().map(|part| part.name));
+            match parts_of(store, &name, read).await? {
+                Some(own) => listed.extend(own.into_iter().map(|part| part.name)),
+                None => newest_closed = newest_closed.max(Some(name)),
+            }
         }
     }
     remains.damaged = rule.damaged.into_iter().filter(|name| listed.contains(name)).collect();
     listed.extend(rule.unlisted);
-    let is_old = |name: &str| series.time_of_part(name).is_some_and(|began| began < rule.before);
+    let may_be_listed = |began: Millis| newest_closed.as_ref().is_some_and(|index| series.index(began) <= *index);
+    let is_old =
+        |name: &str| series.time_of_part(name).is_some_and(|began| began < rule.before && !may_be_listed(began));
     let unused: Vec<&String> = parts.keys().filter(|name| !listed.contains(*name) && is_old(name)).collect();
     delete(store, &unused, &mut remains).await?;
     Ok(remains)
 }
 
-async fn parts_of(store: &Store, name: &str, read: ReadIndex<'_>) -> Result<Vec<Part>, Error> {
+async fn parts_of(store: &Store, name: &str, read: ReadIndex<'_>) -> Result<Option<Vec<Part>>, Error> {
     let unreadable = |why| Error::new(format!("cannot read `{name}`, so no backup is deleted until it is gone: {why}"));
     read(store.get(name).await?).map_err(unreadable)
 }

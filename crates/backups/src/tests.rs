@@ -103,7 +103,7 @@ impl Place {
 
     async fn prune(&self, keep: usize, before: u64) -> Result<Remains, Error> {
         let rule = Retention { keep, before: day(before), unlisted: self.unlisted.names(), damaged: Vec::new() };
-        prune(&self.store, &self.series, rule, &read_index).await
+        prune(&self.store, &self.series, rule, &|index| read_index(index).map(Some)).await
     }
 
     /// Returns the letters of each backup, with `?` for a part that cannot be read, and the number of stored parts.
@@ -175,7 +175,9 @@ async fn a_backup_with_a_part_that_cannot_be_repaired_is_reported_and_not_counte
     findings.add_damage(&[damaged[0].name.clone(), repaired[0].name.clone()], &repaired, day(3));
     for (keep, kept, spoiled) in [(2, "a b c", &indexes[1][..]), (1, "c", "")] {
         let rule = Retention { keep, before: day(4), unlisted: Vec::new(), damaged: findings.damaged.clone() };
-        findings = findings.with_remains(prune(&place.store, &place.series, rule, &read_index).await.unwrap());
+        findings = findings.with_remains(
+            prune(&place.store, &place.series, rule, &|index| read_index(index).map(Some)).await.unwrap(),
+        );
         assert_eq!((&*place.contents().await.0, &*findings.newest_spoiled), (kept, spoiled));
         assert_eq!([3, 4].map(|on| findings.has_damage(day(on))), [true, !spoiled.is_empty()]);
     }
@@ -219,6 +221,21 @@ async fn a_backup_without_its_parts_does_not_replace_a_whole_one() {
     fs::write(place.path(&newest), "damaged").unwrap();
     assert!(place.prune(1, 4).await.unwrap_err().text.contains(&newest));
     assert_eq!(place.indexes().await.len(), 2);
+}
+
+#[tokio::test]
+async fn a_backup_under_a_destroyed_root_key_stays_whole_until_it_is_replaced() {
+    let place = Place::new();
+    for (on, letters) in [(1, "a"), (2, "b"), (3, "c")] {
+        place.back_up(on, letters, false).await;
+    }
+    let closed = place.store.get(&place.indexes().await[0]).await.unwrap();
+    let read = |index: Bytes| (index != closed).then(|| read_index(index)).transpose();
+    for (keep, expected) in [(3, ("a b c", 3)), (2, ("b c", 2))] {
+        let rule = Retention { keep, before: day(4), ..Retention::default() };
+        prune(&place.store, &place.series, rule, &read).await.unwrap();
+        assert_eq!(place.contents().await, (expected.0.to_owned(), expected.1));
+    }
 }
 
 #[tokio::test]

@@ -121,7 +121,10 @@ impl Run<'_> {
     }
 
     async fn prune(&self, series: &Series, keep: usize, findings: &Findings) -> Result<Remains, String> {
-        let read = |index: Bytes| self.read_index(&index);
+        let read = |index: Bytes| match wrapping_key(&index) {
+            Some(id) if !self.service.root.ids().contains(&id) => Ok(None),
+            _ => self.read_index(&index).map(Some),
+        };
         let rule = Retention {
             keep,
             before: self.started,
