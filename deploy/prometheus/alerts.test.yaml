@@ -94,6 +94,141 @@ tests:
       exp_annotations:
         summary: An event has waited five minutes for a target of rule r on bus busy.
         runbook_url: docs/troubleshooting.md#backlog
+# From its first scrape, a node waits: for its seal, a majority, its audit logs, disk space or a repair.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_ready{job="bascule", instance="a"}', values: '0x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeNodeNotReady"}', value: 1}
+# A node keeps restarting.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0 1 0'}
+  - {series: 'bascule_ready{job="bascule", instance="a"}', values: '0 stale 0 stale 0 stale 0 stale 0 stale 0 stale 0 stale 0 stale 0 stale 0 stale 0 stale'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeNodeFlapping"}', value: 1}
+# One restart and a short burst of refusals are no alert.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x10 0 1x19'}
+  - {series: 'bascule_ready{job="bascule", instance="a"}', values: '1x10 stale 0 1x18'}
+  - {series: 'bascule_calls_total{job="bascule", instance="a", outcome="NO_LEADER"}', values: '0x14 50x16'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples: []
+# The seal does not open, or is not rewrapped.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_seal_failing{job="bascule", instance="a", step="unseal"}', values: '1x30'}
+  - {series: 'bascule_seal_failing{job="bascule", instance="a", step="rewrap"}', values: '1x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCannotUnseal"}', value: 1}
+    - {labels: '{alertname="BasculeSealNotRewrapped"}', value: 1}
+# A key provider is down.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_key_provider_calls_total{job="bascule", instance="a", operation="unwrap", outcome="unavailable"}', values: '0+9x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeKeyProviderFailing"}', value: 1}
+# A key provider has refused a data key.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_data_keys_failing{job="bascule", instance="a"}', values: '1x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeKeyProviderFailing"}', value: 1}
+# A node is overloaded.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_overload_refusals_total{job="bascule", instance="a", cause="storage"}', values: '0+9x30'}
+  - {series: 'bascule_calls_total{job="bascule", instance="a", outcome="OVERLOADED"}', values: '0+9x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeOverloaded"}', value: 1}
+    - {labels: '{alertname="BasculeCallsRefused"}', value: 1}
+# A quota is used up.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_quota_refusals_total{job="bascule", instance="a", quota="StoredBytes"}', values: '0+9x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCallersRefused"}', value: 1}
+# The clients' certificates have expired, or their CA was retired.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_connections_refused_total{job="bascule", instance="a", reason="handshake"}', values: '0+9x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCallersRefused"}', value: 1}
+# The AWS endpoint rejects credentials.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_aws_requests_total{job="bascule", instance="a", service="none", outcome="ExpiredTokenException"}', values: '0+9x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCallersRefused"}', value: 1}
+# A revocation list has expired.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_cert_expiry_timestamp_seconds{job="bascule", instance="a", purpose="revocation-list"}', values: '60x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCertificateExpired"}', value: 1}
+# The node's certificate for its peers has expired.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_peer_cert_expiry_timestamp_seconds{job="bascule", instance="a"}', values: '60x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCertificateExpired"}', value: 1}
+# A listener's certificate has expired.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_listener_cert_expiry_timestamp_seconds{job="bascule", instance="a", listener="aws"}', values: '60x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeCertificateExpired"}', value: 1}
+    - {labels: '{alertname="BasculeListenerCertificateExpires"}', value: 1}
 # All nodes vanish from service discovery after ten minutes.
 - interval: 1m
   input_series:

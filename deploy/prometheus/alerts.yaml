@@ -91,6 +91,74 @@ groups:
     annotations:
       summary: Node {{ $labels.instance }} runs, but is not ready.
       runbook_url: docs/troubleshooting.md#node-not-ready
+  - alert: BasculeNodeFlapping
+    # A node that keeps restarting is neither down nor unready for a whole minute.
+    expr: changes(up{job="bascule"}[15m]) > 5 or on (job, instance) changes(bascule_ready[15m]) > 5
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} keeps stopping and starting.
+      runbook_url: docs/troubleshooting.md#node-does-not-start
+  - alert: BasculeCannotUnseal
+    expr: bascule_seal_failing{step="unseal"} == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} could not open its seal again; do not restart it.
+      runbook_url: docs/troubleshooting.md#seal-fails
+  - alert: BasculeSealNotRewrapped
+    expr: bascule_seal_failing{step="rewrap"} == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Node {{ $labels.instance }} may still need an old version of its seal's key.
+      runbook_url: docs/troubleshooting.md#seal-fails
+  - alert: BasculeKeyProviderFailing
+    expr: >
+      sum by (job, instance) (rate(bascule_key_provider_calls_total{operation=~"wrap|unwrap", outcome!="ok"}[2m])) > 0
+      or sum by (job, instance) (bascule_data_keys_failing) > 0
+    for: 3m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} cannot use a key at its provider.
+      runbook_url: docs/security/key-providers.md#when-a-provider-is-down
+  - alert: BasculeCallsRefused
+    expr: >
+      sum by (job, instance, outcome) (rate(bascule_calls_total{
+        outcome=~"OVERLOADED|DRAINING|NO_LEADER|STALE_VIEW|AUDIT_UNAVAILABLE|STORAGE_FULL|OUTCOME_UNKNOWN|INTERNAL"}[2m])) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} keeps failing calls with {{ $labels.outcome }}.
+      runbook_url: docs/troubleshooting.md#clients-refused
+  - alert: BasculeOverloaded
+    expr: sum by (job, instance, cause) (rate(bascule_overload_refusals_total[2m])) > 0
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} is overloaded, and keeps refusing puts.
+      runbook_url: docs/operate/quotas.md#overload
+  - alert: BasculeCallersRefused
+    # One client or account can cause these, so they wake nobody.
+    expr: >
+      sum by (job, outcome) (rate(bascule_calls_total{
+        outcome=~"THROTTLED|IN_FLIGHT_LIMIT_EXCEEDED|KEY_UNAVAILABLE|UNAUTHENTICATED|CREDENTIALS_EXPIRED"}[5m])) > 0
+      or sum by (job, outcome) (rate(bascule_aws_requests_total{service="none", outcome!="OK"}[5m])) > 0
+      or sum by (job, quota) (rate(bascule_quota_refusals_total[5m])) > 0
+      or sum by (job, reason) (rate(bascule_connections_refused_total[5m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: Some clients keep being refused ({{ $labels.outcome }}{{ $labels.quota }}{{ $labels.reason }}).
+      runbook_url: docs/troubleshooting.md#clients-refused
+  - alert: BasculeCertificateExpired
+    expr: >
+      bascule_cert_expiry_timestamp_seconds{purpose=~"server|authority|revocation-list"} < time()
+      or bascule_listener_cert_expiry_timestamp_seconds < time()
+      or bascule_peer_cert_expiry_timestamp_seconds < time()
+    labels: {severity: critical}
+    annotations:
+      summary: A certificate or revocation list of {{ $labels.instance }} has expired, so connections fail.
+      runbook_url: docs/troubleshooting.md#certificate-expired
   - alert: BasculeNoMajority
     expr: avg by (job) (up{job="bascule"}) <= 0.5 or sum by (job) (rate(bascule_calls_total{outcome="STALE_VIEW"}[2m])) > 0
     for: 30s

@@ -15,3 +15,4 @@ mod outage;
 pub mod peers;
 mod roles;
 pub mod setup;
+mod vault_access;

@@ -8,3 +8,4 @@ mod changes;
 mod kinds;
 mod node;
 mod three_nodes;
+mod watch;

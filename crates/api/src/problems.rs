@@ -9,6 +9,7 @@ mod availability;
 pub mod backups;
 pub mod damage;
 pub mod growth;
+pub mod seal;
 
 use bascule_model::size;
 use bascule_model::time::Millis;
@@ -32,6 +33,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     lines.extend(response.incomplete_archives.iter().map(archive_gap::problem));
     lines.extend(response.disks.iter().filter_map(disk_warning));
     lines.extend(damage::problems(response));
+    lines.extend(response.seals.iter().filter_map(seal::problem));
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {

@@ -201,6 +201,10 @@ pub const PEER_ADDRESSES_LIMIT_BYTES: u64 = 256 * 1_024;
 pub const SUPPLIED_SECRET_MIN_CHARS: usize = 32;
 /// The pause between two attempts to open a seal.
 pub const SEAL_RETRY_MS: u64 = 2_000;
+/// The pause between two checks that a running node could open its seal again.
+pub const SEAL_CHECK_INTERVAL_MS: u64 = 30_000;
+/// Such a check counts as failed while it takes longer than this.
+pub const SEAL_CHECK_LIMIT_MS: u64 = 30_000;
 /// The largest key file that is sealed.
 pub const KEY_FILE_LIMIT_BYTES: u64 = 1 << 20;
 /// Maximum TLS handshakes in progress on the admin listener.

@@ -26,6 +26,7 @@ pub mod quotas;
 pub mod readiness;
 pub mod regions;
 pub mod rotation;
+pub mod seal_watch;
 mod token_issuer;
 pub mod wait_for_space;
 pub mod watchdog;

@@ -13,6 +13,7 @@ use std::{fmt, iter};
 use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
 use bascule_model::uid::Uid;
+use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, Subkey};
@@ -60,7 +61,8 @@ enum Writing {
     #[default]
     Plain,
     Refused,
-    Sealed(Arc<SealKey>, Arc<dyn Entropy>),
+    /// Clones share the key, so that all writers use it in its newest wrapping.
+    Sealed(Arc<RwLock<Arc<SealKey>>>, Arc<dyn Entropy>),
 }
 
 /// The context in which the key `id` is wrapped. It names no cluster, because a node is sealed before it joins one.
@@ -101,14 +103,14 @@ impl fmt::Display for SealHeader {
 
 impl SealKey {
     /// Each file has a new salt and therefore its own subkey, so the nonce can be zero.
-    fn subkey(&self, salt: &[u8]) -> Result<Subkey, Error> {
-        Subkey::derive(&self.secret, salt, LABEL, &cipher::digest(LABEL, &self.header.fields()))
+    fn subkey(&self, header: &SealHeader, salt: &[u8]) -> Result<Subkey, Error> {
+        Subkey::derive(&self.secret, salt, LABEL, &cipher::digest(LABEL, &header.fields()))
     }
 
     fn encrypt(&self, plain: &[u8], entropy: &dyn Entropy) -> Result<String, Error> {
         let (mut salt, mut body) = ([0; 32], Zeroizing::new(plain.to_vec()));
         entropy.fill(&mut salt)?;
-        let tag = self.subkey(&salt)?.encrypt(0, &[], &mut body)?;
+        let tag = self.subkey(&self.header, &salt)?.encrypt(0, &[], &mut body)?;
         body.extend(tag);
         let fields = self.header.fields().into_iter().chain([&salt[..], &body]).map(hex::encode);
         let line = iter::once(HEAD.to_owned()).chain(fields).collect::<Vec<_>>().join(":");
@@ -127,15 +129,29 @@ impl Seal {
     #[must_use]
     pub fn new(active: Option<Arc<SealKey>>, mut others: Vec<Arc<SealKey>>, entropy: Arc<dyn Entropy>) -> Self {
         others.extend(active.clone());
-        Self { writing: active.map_or(Writing::Plain, |key| Writing::Sealed(key, entropy)), keys: others }
+        let writing = active.map_or(Writing::Plain, |key| Writing::Sealed(Arc::new(RwLock::new(key)), entropy));
+        Self { writing, keys: others }
     }
 
     /// The header of the files that it writes.
     #[must_use]
-    pub fn header(&self) -> Option<&SealHeader> {
+    pub fn header(&self) -> Option<SealHeader> {
+        self.active().map(|key| key.header.clone())
+    }
+
+    /// The key of the files that it writes.
+    #[must_use]
+    pub fn active(&self) -> Option<Arc<SealKey>> {
         match &self.writing {
-            Writing::Sealed(key, _) => Some(&key.header),
+            Writing::Sealed(key, _) => Some(Arc::clone(&key.read())),
             Writing::Plain | Writing::Refused => None,
+        }
+    }
+
+    /// Makes this seal and its clones write `key`, which must be the active key in another wrapping.
+    pub fn set_wrapping(&self, key: SealKey) {
+        if let Writing::Sealed(active, _) = &self.writing {
+            *active.write() = Arc::new(key);
         }
     }
 
@@ -153,7 +169,9 @@ impl Seal {
         Ok(Zeroizing::new(match &self.writing {
             Writing::Plain => plain.to_vec(),
             Writing::Refused => return Err(io::Error::other("it must be sealed, but the seal is not open")),
-            Writing::Sealed(key, entropy) => key.encrypt(plain, &**entropy).map_err(io::Error::other)?.into_bytes(),
+            Writing::Sealed(key, entropy) => {
+                key.read().encrypt(plain, &**entropy).map_err(io::Error::other)?.into_bytes()
+            }
         }))
     }
 
@@ -163,10 +181,14 @@ impl Seal {
     /// Fails if another seal protects it, or with [`ErrorKind::InvalidData`] if it is damaged.
     pub fn decode(&self, stored: &[u8]) -> io::Result<SecretBytes> {
         let Some(file) = SealedFile::parse(stored)? else { return Ok(Zeroizing::new(stored.to_vec())) };
-        let Some(key) = self.keys.iter().find(|key| key.header == file.header) else {
+        // The file may have another wrapping of the key. Its subkey still binds it to its own header.
+        let Some(key) = self.keys.iter().find(|key| key.header.id == file.header.id) else {
             return Err(io::Error::other(format!("it is sealed by {}, which is not open here", file.header)));
         };
-        key.subkey(&file.salt).map_err(io::Error::other)?.decrypt(0, &[], &file.body).map_err(|_| damaged())
+        key.subkey(&file.header, &file.salt)
+            .map_err(io::Error::other)?
+            .decrypt(0, &[], &file.body)
+            .map_err(|_| damaged())
     }
 }
 
@@ -247,6 +269,20 @@ mod tests {
         ] {
             assert_eq!(other.decode(&stored).unwrap_err().kind(), kind, "{other:?}");
             assert_eq!(*other.decode(b"plain").unwrap(), b"plain");
+        }
+    }
+
+    #[test]
+    fn clones_write_a_new_wrapping_and_read_both() {
+        let (first, other_process) = (seal(1, 1), seal(1, 1));
+        let (clone, old) = (first.clone(), first.encode(b"old").unwrap());
+        let header = SealHeader { wrapped: WrappedKey::new(vec![9]).unwrap(), ..first.header().unwrap() };
+        first.set_wrapping(SealKey { header: header.clone(), secret: Secret::new([1; 32]) });
+        let new = clone.encode(b"new").unwrap();
+        assert_eq!(SealHeader::of(&new).unwrap(), Some(header));
+        for reader in [clone, other_process] {
+            assert_eq!(*reader.decode(&old).unwrap(), b"old");
+            assert_eq!(*reader.decode(&new).unwrap(), b"new");
         }
     }
 

@@ -119,6 +119,19 @@ pub struct NodeReadiness {
     pub cannot_store: bool,
     /// The stages of the node that are near their limit.
     pub near_limits: Vec<NearLimit>,
+    /// The state of its seal, if it has one.
+    pub seal: Option<SealHealth>,
+}
+
+/// The result of a node's last check of its seal.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct SealHealth {
+    /// When the check ended, or `None` before the first one.
+    pub checked: Option<Millis>,
+    /// Why the node could not start again; empty if it could.
+    pub unseal_error: String,
+    /// Why its files may need an old version of the provider's key; empty if they do not.
+    pub rewrap_error: String,
 }
 
 /// A stage of a node that cannot take many more events.

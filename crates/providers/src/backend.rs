@@ -5,6 +5,7 @@ use std::fmt::Display;
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
+use bascule_model::ambient::PortFuture;
 
 /// A service or device that holds keys. `key` is a value that `create` returned.
 pub(crate) trait Backend: Send + Sync {
@@ -16,6 +17,18 @@ pub(crate) trait Backend: Send + Sync {
     /// Removes what `destroy` left behind. Providers that can repeat it without a marker leave nothing.
     fn remove_marker<'a>(&'a self, _key: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(std::future::ready(Ok(())))
+    }
+    /// Whether `key` has a newer version than the one in `wrapped`. Providers that cannot retire a version say no.
+    fn has_newer_version<'a>(&'a self, _key: &'a str, _wrapped: &'a WrappedKey) -> StoreFuture<'a, bool> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
+    /// Extends the provider's login, if that is due.
+    fn renew_login(&self) -> PortFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+    /// Ends the provider's login, so that the next call must present its credentials again.
+    fn log_out(&self) -> PortFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
     }
 }
 

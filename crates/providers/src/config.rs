@@ -13,6 +13,9 @@ use crate::credentials::read_text;
 use crate::folder::is_valid_name;
 use crate::limits::PROVIDERS_LIMIT_COUNT;
 
+/// Where Kubernetes mounts the token of a pod's service account.
+const SERVICE_ACCOUNT_TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+
 /// The settings of one external provider.
 #[derive(Debug, Clone)]
 pub struct ProviderConfig {
@@ -22,21 +25,21 @@ pub struct ProviderConfig {
     pub(crate) kind: KindConfig,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum KindConfig {
     Kms(KmsConfig),
     Vault(VaultConfig),
     Pkcs11(Pkcs11Config),
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Endpoint {
     /// `host` or `host:port`.
     pub(crate) authority: String,
     pub(crate) ca_file: Option<PathBuf>,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct KmsConfig {
     pub(crate) endpoint: Endpoint,
     pub(crate) region: String,
@@ -44,7 +47,7 @@ pub(crate) struct KmsConfig {
 }
 
 /// Where the credentials for AWS come from.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) enum IdentityConfig {
     File {
         path: PathBuf,
@@ -54,17 +57,41 @@ pub(crate) enum IdentityConfig {
     Role(Option<SourceKind>),
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct VaultConfig {
     pub(crate) endpoint: Endpoint,
     /// The other servers that may get the token, each as `host` or `host:port`.
     pub(crate) redirect_authorities: Vec<String>,
     pub(crate) mount: String,
     pub(crate) namespace: Option<String>,
-    pub(crate) token_file: PathBuf,
+    pub(crate) auth: VaultAuth,
 }
 
-#[derive(Debug, Clone)]
+/// Where the token for Vault comes from.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) enum VaultAuth {
+    TokenFile(PathBuf),
+    Login(VaultLogin),
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct VaultLogin {
+    pub(crate) method: LoginMethod,
+    /// The method's path below `auth/`.
+    pub(crate) mount: String,
+    /// The role's id for AppRole, and its name for Kubernetes.
+    pub(crate) role: String,
+    /// Holds the secret id, or the service account's token.
+    pub(crate) file: PathBuf,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum LoginMethod {
+    AppRole,
+    Kubernetes,
+}
+
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Pkcs11Config {
     pub(crate) module: PathBuf,
     pub(crate) token_label: String,
@@ -102,20 +129,32 @@ impl ProviderConfig {
 
     /// The files that the provider's settings name.
     pub fn files(&self) -> impl Iterator<Item = &Path> {
-        let other = match &self.kind {
-            KindConfig::Kms(_) | KindConfig::Vault(_) => self.ca_file(),
-            KindConfig::Pkcs11(config) => Some(config.module.as_path()),
+        let login = match &self.kind {
+            KindConfig::Vault(VaultConfig { auth: VaultAuth::Login(login), .. }) => Some(login.file.as_path()),
+            _ => None,
         };
-        other.into_iter().chain(self.credentials_file())
+        self.file_read_once().into_iter().chain(self.credentials_file().or(login))
     }
 
-    /// The file with the provider's credentials, token or PIN.
+    /// The CA file or the module. Unlike credentials, it is not read again for each use.
+    pub(crate) fn file_read_once(&self) -> Option<&Path> {
+        match &self.kind {
+            KindConfig::Kms(_) | KindConfig::Vault(_) => self.ca_file(),
+            KindConfig::Pkcs11(config) => Some(config.module.as_path()),
+        }
+    }
+
+    /// The file with the provider's credentials, token or PIN. A service account's token is not one, because Kubernetes
+    /// chooses its mode.
     #[must_use]
     pub fn credentials_file(&self) -> Option<&Path> {
         match &self.kind {
             KindConfig::Kms(KmsConfig { identity: IdentityConfig::File { path, .. }, .. }) => Some(path.as_path()),
             KindConfig::Kms(_) => None,
-            KindConfig::Vault(config) => Some(config.token_file.as_path()),
+            KindConfig::Vault(config) => match &config.auth {
+                VaultAuth::TokenFile(path) => Some(path.as_path()),
+                VaultAuth::Login(login) => (login.method == LoginMethod::AppRole).then_some(login.file.as_path()),
+            },
             KindConfig::Pkcs11(config) => Some(config.pin_file.as_path()),
         }
     }
@@ -167,7 +206,7 @@ fn provider(name: &str, value: Value, folder: &Path) -> Result<ProviderConfig, S
             redirect_authorities: fields.redirect_authorities()?,
             mount: fields.identifier("mount")?.unwrap_or_else(|| "transit".to_owned()),
             namespace: fields.identifier("namespace")?,
-            token_file: required("token_file", fields.path("token_file")?)?,
+            auth: fields.vault_auth()?,
         }),
         "pkcs11" => KindConfig::Pkcs11(Pkcs11Config {
             module: required("module", fields.path("module")?)?,
@@ -243,6 +282,32 @@ impl Fields<'_> {
         all.ok_or_else(|| "`redirect_endpoints` must be a list of `https://HOST` or `https://HOST:PORT`".to_owned())
     }
 
+    fn vault_auth(&mut self) -> Result<VaultAuth, String> {
+        let name = self.text("auth")?.unwrap_or_else(|| "token".to_owned());
+        let (method, role, file) = match name.as_str() {
+            "token" => {
+                let missing = "`token_file` is required, unless `auth` is `approle` or `kubernetes`";
+                return Ok(VaultAuth::TokenFile(self.path("token_file")?.ok_or(missing)?));
+            }
+            "approle" => (
+                LoginMethod::AppRole,
+                required("role_id", self.text("role_id")?)?,
+                required("secret_id_file", self.path("secret_id_file")?)?,
+            ),
+            "kubernetes" => (
+                LoginMethod::Kubernetes,
+                required("role", self.text("role")?)?,
+                self.path("jwt_file")?.unwrap_or_else(|| SERVICE_ACCOUNT_TOKEN.into()),
+            ),
+            other => return Err(format!("`auth` is `{other}`, but must be `token`, `approle` or `kubernetes`")),
+        };
+        if self.table.contains_key("token_file") {
+            return Err(format!("`auth` is `{name}`, so the node gets its own token; remove `token_file`"));
+        }
+        let mount = self.identifier("auth_mount")?.unwrap_or(name);
+        Ok(VaultAuth::Login(VaultLogin { method, mount, role, file }))
+    }
+
     fn identity(&mut self) -> Result<IdentityConfig, String> {
         let kind = match self.text("credential_source")?.as_deref() {
             None => None,
@@ -301,6 +366,12 @@ mod tests {
             ("[v]", "[v]\ntoken = 'hunter2'", "`token` is not a setting"),
             ("[v]", "[v]\ntoken = hunter2", "line 2"),
             ("[v]", "[v]\nmount = 'a?b'", "`mount` is `a?b`"),
+            ("[v]", "[v]\nauth = 'ldap'", "`auth` is `ldap`"),
+            ("[v]", "[v]\nauth = 'kubernetes'\nrole = 'r'", "remove `token_file`"),
+            ("token_file", "auth = 'kubernetes'\njwt_file", "`role` is required"),
+            ("token_file", "auth = 'approle'\nsecret_id_file", "`role_id` is required"),
+            ("token_file = 'token'", "auth = 'approle'\nrole_id = 'r'\nsecret_id = 'hunter2'", "`secret_id_file` is"),
+            ("token_file", "secret_id_file", "unless `auth` is"),
             ("'vault'", "'tpm'", "`type` is `tpm`"),
             ("'vault'", "'aws-kms'", "`region` is required"),
             ("'vault'", "'aws-kms'\nregion = 'r'\ncredential_source = 'ec2'", "`credential_source` is `ec2`"),

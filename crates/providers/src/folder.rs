@@ -9,7 +9,7 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use zeroize::Zeroizing;
 
 use bascule_keyring::key_store::SecretBytes;
@@ -57,6 +57,11 @@ impl KeyFolder {
 
     pub(crate) fn path(&self) -> &Path {
         &self.path
+    }
+
+    /// Keeps other threads from writing or erasing a file.
+    pub fn lock(&self) -> MutexGuard<'_, ()> {
+        self.changing.lock()
     }
 
     /// Returns a file's content, or `None` if it is missing or destroyed.

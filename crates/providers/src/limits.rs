@@ -16,6 +16,15 @@ pub(crate) const DENIED_LIMIT_ATTEMPTS: usize = 3;
 pub(crate) const UNCERTAIN_LIMIT_ATTEMPTS: usize = 2;
 /// How long to wait for a key that the provider does not find.
 pub(crate) const LAG_LIMIT_MS: u64 = 6_000;
+/// Interval at which a node looks whether a Vault token is due for renewal.
+pub(crate) const TOKEN_POLL_MS: u64 = 1_000;
+/// The pause after Vault has refused a login, or has not renewed a token.
+pub(crate) const LOGIN_PAUSE_MS: u64 = 10_000;
+/// How long a node does not repeat an AppRole secret id that Vault has rejected. By default, Vault locks a role after
+/// five failures, and forgets them after 15 minutes.
+pub(crate) const REJECTED_SECRET_PAUSE_MS: u64 = 16 * 60_000;
+/// The longest time between two renewals of a Vault token.
+pub(crate) const TOKEN_RENEWAL_LIMIT_MS: u64 = 3_600_000;
 /// The shortest pause between two restarts of a PKCS#11 module.
 pub(crate) const MODULE_PAUSE_MS: u64 = 500;
 /// The pause grows by this many times the duration of the last restart.

@@ -16,7 +16,7 @@ use zeroize::Zeroizing;
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
-use bascule_model::ambient::Clock;
+use bascule_model::ambient::{Clock, PortFuture};
 
 use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
 use crate::config::Pkcs11Config;
@@ -79,6 +79,14 @@ impl Token {
             self.has_failed = matches!(result, Err(Failure(_, StoreError::Unavailable(_))));
             result
         })?
+    }
+
+    fn close_session(&mut self) -> Result<(), StoreError> {
+        if self.login.is_none() {
+            return Ok(());
+        }
+        let module = Arc::clone(&self.module);
+        module.with(|_, generation| drop(self.resume(generation)))
     }
 
     fn resume(&mut self, generation: u64) -> Option<Login> {
@@ -253,5 +261,13 @@ impl Backend for Hsm {
 
     fn remove_marker<'a>(&'a self, key: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(marker::remove(self, key))
+    }
+
+    /// The token ends the login with the last session of this process. `C_Logout` would end that of the others too.
+    fn log_out(&self) -> PortFuture<'_, ()> {
+        Box::pin(async move {
+            let mut token = Arc::clone(&self.token).lock_owned().await;
+            let _: Result<(), StoreError> = blocking(&*self.env.spawn, move || token.close_session()).await;
+        })
     }
 }

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter};
 
@@ -25,7 +26,7 @@ use crate::backend::{Backend, malformed_response, refused, unavailable};
 use crate::config::{KindConfig, ProviderConfig};
 use crate::env::ProviderEnv;
 use crate::limits::{
-    CALL_LIMIT_MS, IDENTIFIER_LIMIT_BYTES, LOCAL_CALL_LIMIT_MS, NAME_LIMIT_BYTES, PROVIDER_LIMIT_CALLS,
+    CALL_LIMIT_MS, IDENTIFIER_LIMIT_BYTES, LOCAL_CALL_LIMIT_MS, NAME_LIMIT_BYTES, PROVIDER_LIMIT_CALLS, TOKEN_POLL_MS,
 };
 use crate::local::Local;
 use crate::pkcs11::Hsm;
@@ -87,6 +88,11 @@ impl Registry {
         Ok(Self(providers))
     }
 
+    /// Keeps the providers' tokens from expiring, also while nothing uses them. Never ends.
+    pub async fn renew_logins(self: Arc<Self>) {
+        join_all(self.0.values().map(|provider| provider.renew_login())).await;
+    }
+
     /// Starts recording metrics.
     pub fn record_metrics(&self, meter: &Meter) {
         let calls = meter
@@ -132,6 +138,13 @@ impl KeyStores for Registry {
 }
 
 impl Provider {
+    async fn renew_login(&self) {
+        loop {
+            let _ = tokio::time::timeout(Duration::from_millis(self.limit_ms), self.backend.renew_login()).await;
+            tokio::time::sleep(Duration::from_millis(TOKEN_POLL_MS)).await;
+        }
+    }
+
     async fn call<T>(
         &self,
         owner: Option<AccountId>,

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bascule_keyring::key_store::StoreFuture;
-use bascule_keyring::provider::KeyProvider;
 use bascule_keyring::provider::local::LocalProvider;
+use bascule_keyring::provider::{KeyProvider, WrappedKey};
 use bascule_keyring::recovery::{RecoveryKey, RecoveryPublicKey};
 use bascule_keyring::seal::{SealHeader, SealKey, key_context};
 use bascule_keyring::secret::{KeyId, Secret};
 use bascule_keyring::signature::constant_time_eq;
 
 use crate::backend::{Backend, unavailable};
-use crate::config::ProviderConfig;
+use crate::config::{KindConfig, ProviderConfig};
 use crate::env::ProviderEnv;
 use crate::limits::CALL_LIMIT_MS;
 use crate::registry::open_backend;
@@ -43,6 +43,8 @@ pub struct Sealer {
     /// The private half of the recovery key, if the operator has given it.
     pub recovery: Option<RecoveryKey>,
     configured: Vec<ProviderConfig>,
+    /// When the CA file or module of each provider was modified.
+    modified: BTreeMap<String, SystemTime>,
     backends: BTreeMap<String, Arc<dyn Backend>>,
     /// The id of the key that [`Self::create`] makes, and the provider's key for it.
     new_id: Option<KeyId>,
@@ -66,7 +68,50 @@ impl Sealer {
     #[must_use]
     pub fn new(configured: Vec<ProviderConfig>, env: ProviderEnv) -> Self {
         let (secrets, backends) = (Vec::new(), BTreeMap::new());
-        Self { secrets, recovery: None, configured, backends, new_id: None, new_wrapping_key: None, env }
+        let modified_of =
+            |it: &ProviderConfig| Some((it.name.clone(), it.file_read_once()?.metadata().ok()?.modified().ok()?));
+        let modified = configured.iter().filter_map(modified_of).collect();
+        Self { secrets, recovery: None, configured, modified, backends, new_id: None, new_wrapping_key: None, env }
+    }
+
+    /// Takes over the providers whose settings have not changed, which remember the credentials that were rejected.
+    pub fn take_over(&mut self, earlier: &Self) {
+        for (name, backend) in &earlier.backends {
+            if self.settings_of(name) == earlier.settings_of(name) {
+                self.backends.insert(name.clone(), Arc::clone(backend));
+            }
+        }
+    }
+
+    fn settings_of(&self, name: &str) -> (Option<&KindConfig>, Option<&SystemTime>) {
+        (self.configured.iter().find(|it| it.name == name).map(|it| &it.kind), self.modified.get(name))
+    }
+
+    /// Ends the logins at the providers. The next call must log in again, as a starting node does.
+    pub async fn log_out(&self) {
+        for backend in self.backends.values() {
+            let _ = tokio::time::timeout(Duration::from_millis(CALL_LIMIT_MS), backend.log_out()).await;
+        }
+    }
+
+    /// Wraps `key` under the newest version of its provider's key. Returns `None` if it has that version already.
+    ///
+    /// This needs no older version, so it also rescues a key whose version was retired.
+    ///
+    /// # Errors
+    /// Fails if the provider does.
+    pub async fn rewrap(&mut self, key: &SealKey) -> Result<Option<SealKey>, SealError> {
+        let SealHeader { id, provider, wrapping_key, wrapped, .. } = &key.header;
+        if provider.is_empty() {
+            return Ok(None);
+        }
+        let backend = self.backend(provider)?;
+        if !call(provider, backend.has_newer_version(wrapping_key, wrapped)).await? {
+            return Ok(None);
+        }
+        let wrapped = wrap_and_verify(provider, &*backend, wrapping_key, *id, &key.secret).await?;
+        let header = SealHeader { wrapped, ..key.header.clone() };
+        Ok(Some(SealKey { header, secret: Secret::new(*key.secret.expose()) }))
     }
 
     /// Generates a key and wraps it. A provider gets a new key of its own for that.
@@ -86,11 +131,7 @@ impl Sealer {
                     None => call(name, backend.create(&format!("bascule-seal-{id}"))).await?,
                 };
                 let key = self.new_wrapping_key.insert(key);
-                let wrapped = call(name, backend.wrap(key, &context, &secret)).await?;
-                let again = call(name, backend.unwrap(key, &context, &wrapped)).await?;
-                if !constant_time_eq(again.expose(), secret.expose()) {
-                    return Err(failed(format!("key provider `{name}` returns another key than it was given")));
-                }
+                let wrapped = wrap_and_verify(name, &*backend, key, id, &secret).await?;
                 (name.clone(), key.clone(), wrapped)
             }
         };
@@ -137,6 +178,22 @@ impl Sealer {
         let backend = open_backend(name, config.kind.clone(), &self.env).map_err(failed)?;
         Ok(Arc::clone(self.backends.entry(name.to_owned()).or_insert(backend)))
     }
+}
+
+async fn wrap_and_verify(
+    provider: &str,
+    backend: &dyn Backend,
+    wrapping_key: &str,
+    id: KeyId,
+    secret: &Secret,
+) -> Result<WrappedKey, SealError> {
+    let context = key_context(id);
+    let wrapped = call(provider, backend.wrap(wrapping_key, &context, secret)).await?;
+    let again = call(provider, backend.unwrap(wrapping_key, &context, &wrapped)).await?;
+    if !constant_time_eq(again.expose(), secret.expose()) {
+        return Err(failed(format!("key provider `{provider}` returns another key than it was given")));
+    }
+    Ok(wrapped)
 }
 
 async fn call<T>(provider: &str, work: StoreFuture<'_, T>) -> Result<T, SealError> {

@@ -92,6 +92,12 @@ fn apply(folder: &KeyFolder, request: &KeyFileRequest) -> io::Result<KeyFileAnsw
 }
 
 impl KeyTransfer {
+    /// This node's key files.
+    #[must_use]
+    pub fn folder(&self) -> Arc<KeyFolder> {
+        Arc::clone(&self.folder)
+    }
+
     /// Until [`Self::connect`], only files that this node has can be read.
     #[must_use]
     pub fn new(node: NodeId, folder: KeyFolder, spawn: Arc<dyn Spawn>) -> Self {

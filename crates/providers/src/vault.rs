@@ -1,28 +1,34 @@
 //! The provider for the Transit secrets engine of Vault.
 
+mod session;
+
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
+use futures_util::TryFutureExt;
 use http::{Method, Uri};
 use serde_json::{Value, json};
 
 use bascule_keyring::key_store::{Destruction, StoreError, StoreFuture};
 use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
+use bascule_model::ambient::PortFuture;
 
 use crate::backend::{Backend, logged, malformed_response, refused, unavailable};
 use crate::config::VaultConfig;
-use crate::credentials;
-use crate::env::{ProviderEnv, blocking};
+use crate::env::ProviderEnv;
 use crate::https::{Document, JsonClient, Reply};
 use crate::marker::{self, NamedKeys};
 use crate::retry::{Cause, Failure, Retry};
+
+use session::Session;
 
 /// Every request here is safe to repeat: creating a key that exists leaves it as it is.
 pub(crate) struct Vault {
     config: VaultConfig,
     client: JsonClient,
+    session: Session,
     retry: Retry,
     env: ProviderEnv,
 }
@@ -30,34 +36,62 @@ pub(crate) struct Vault {
 impl Vault {
     pub(crate) fn open(config: VaultConfig, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
         let client = JsonClient::new(&config.endpoint, env)?;
-        Ok(Arc::new(Self { client, config, retry: Retry::new(env), env: env.clone() }))
+        Ok(Arc::new(Self { client, config, session: Session::default(), retry: Retry::new(env), env: env.clone() }))
     }
 
-    fn request(&self, authority: &str, method: &Method, path: &str, token: &str) -> http::request::Builder {
-        let request = http::Request::builder()
+    fn request(&self, authority: &str, method: &Method, path: &str, token: Option<&str>) -> http::request::Builder {
+        let mut request = http::Request::builder()
             .method(method)
-            .uri(format!("https://{authority}/v1/{}/{path}", self.config.mount))
+            .uri(format!("https://{authority}/v1/{path}"))
             .header("content-type", "application/json")
-            .header("x-vault-request", "true")
-            .header("x-vault-token", token);
+            .header("x-vault-request", "true");
+        if let Some(token) = token {
+            request = request.header("x-vault-token", token);
+        }
         match &self.config.namespace {
             Some(namespace) => request.header("x-vault-namespace", namespace.as_str()),
             None => request,
         }
     }
 
-    /// Makes one attempt. A standby that does not forward requests redirects them to the active server.
+    /// Makes one attempt at a path of the Transit engine.
     async fn send(&self, method: Method, path: &str, body: Bytes) -> Result<Reply, Failure> {
-        let token_file = self.config.token_file.clone();
-        let token = blocking(&*self.env.spawn, move || credentials::read(&token_file)).await?;
-        let request = self.request(&self.config.endpoint.authority, &method, path, &token);
+        let token = Box::pin(self.token()).await?;
+        let path = format!("{}/{path}", self.config.mount);
+        let reply = self.exchange(method, &path, Some(token.as_str()), body).await?;
+        if matches!(reply.status, 401 | 403) {
+            self.discard_if_invalid(&token).await;
+        }
+        Ok(reply)
+    }
+
+    /// Sends a request to any path. The future is large, so it is boxed for all callers.
+    fn exchange<'a>(
+        &'a self,
+        method: Method,
+        path: &'a str,
+        token: Option<&'a str>,
+        body: Bytes,
+    ) -> StoreFuture<'a, Reply> {
+        Box::pin(self.follow_redirect(method, path, token, body))
+    }
+
+    /// A standby that does not forward requests redirects them to the active server.
+    async fn follow_redirect(
+        &self,
+        method: Method,
+        path: &str,
+        token: Option<&str>,
+        body: Bytes,
+    ) -> Result<Reply, StoreError> {
+        let request = self.request(&self.config.endpoint.authority, &method, path, token);
         let mut reply = self.client.send(request, body.clone()).await?;
         if matches!(reply.status, 307 | 308) {
             let authority = redirect_target(&self.config, reply.location.as_deref().unwrap_or_default())?;
-            reply = self.client.send(self.request(authority, &method, path, &token), body).await?;
+            reply = self.client.send(self.request(authority, &method, path, token), body).await?;
         }
         match reply.outage() {
-            Some(error) => Err(error.into()),
+            Some(error) => Err(error),
             None => Ok(reply),
         }
     }
@@ -71,8 +105,7 @@ impl Vault {
         let reply = self.send(Method::GET, &format!("keys/{name}"), Bytes::new()).await?;
         match reply.status {
             200 => Ok(true),
-            // A wrong mount path gives 404 too, but with an error message.
-            404 if reply.document.0["errors"].as_array().is_some_and(Vec::is_empty) => Ok(false),
+            _ if is_missing(&reply) => Ok(false),
             _ => Err(failure(&reply)),
         }
     }
@@ -82,6 +115,15 @@ impl Vault {
         // An earlier attempt may have deleted it. Only the active server answers a deletion, so this is not lag.
         let is_gone = reply.status == 400 && says(&reply, "could not delete key; not found");
         if reply.status < 300 || is_gone { Ok(()) } else { Err(failure(&reply)) }
+    }
+
+    async fn latest_version(&self, key: &str) -> Result<u64, Failure> {
+        let reply = self.send(Method::GET, &format!("keys/{key}"), Bytes::new()).await?;
+        match reply.status {
+            200 => Ok(reply.document.0["data"]["latest_version"].as_u64().ok_or_else(malformed_response)?),
+            _ if is_missing(&reply) => Err(Failure::key_not_found()),
+            _ => Err(failure(&reply)),
+        }
     }
 
     async fn encrypt(&self, key: &str, context: &KeyContext, secret: &Secret) -> Result<WrappedKey, Failure> {
@@ -124,6 +166,27 @@ fn redirect_target<'a>(config: &'a VaultConfig, location: &str) -> Result<&'a st
     }
 }
 
+/// A wrong mount path gives 404 too, but with an error message.
+fn is_missing(reply: &Reply) -> bool {
+    reply.status == 404 && reply.document.0["errors"].as_array().is_some_and(Vec::is_empty)
+}
+
+/// A ciphertext has the form `vault:vVERSION:DATA`.
+fn version_of(wrapped: &WrappedKey) -> Option<u64> {
+    str::from_utf8(wrapped.as_bytes()).ok()?.strip_prefix("vault:v")?.split_once(':')?.0.parse().ok()
+}
+
+/// The manual's policy refuses every deletion, so this says who can finish it.
+fn explain_refused_deletion(name: &str, failure: Failure) -> Failure {
+    match failure {
+        Failure(Cause::Denied, _) => Failure(
+            Cause::Denied,
+            refused(format!("the node may not delete keys; an administrator of Vault must delete `{name}`")),
+        ),
+        other => other,
+    }
+}
+
 fn says(reply: &Reply, words: &str) -> bool {
     reply.document.text("/errors/0").is_ok_and(|text| text.contains(words))
 }
@@ -135,6 +198,7 @@ fn failure(reply: &Reply) -> Failure {
         401 | 403 => Failure(Cause::Denied, refusal("its token has expired or lacks permission")),
         404 | 405 => unavailable(format!("no Transit engine answers at its path (HTTP status {status})")).into(),
         _ if says(reply, "key not found") => Failure::key_not_found(),
+        _ if says(reply, "too old") => refusal("the key's version is below its `min_decryption_version`").into(),
         _ => refusal("the key is missing or does not match the data key").into(),
     }
 }
@@ -155,8 +219,10 @@ impl NamedKeys for Vault {
     fn delete<'a>(&'a self, name: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(async move {
             let input = json!({ "deletion_allowed": true });
-            self.retry.run(|| self.call(Method::POST, format!("keys/{name}/config"), input.clone())).await?;
-            self.retry.run(|| self.remove(name)).await
+            let explain = |failure| explain_refused_deletion(name, failure);
+            let allow = || self.call(Method::POST, format!("keys/{name}/config"), input.clone()).map_err(explain);
+            self.retry.run(allow).await?;
+            self.retry.run(|| self.remove(name).map_err(explain)).await
         })
     }
 }
@@ -181,12 +247,27 @@ impl Backend for Vault {
     fn remove_marker<'a>(&'a self, key: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(marker::remove(self, key))
     }
+
+    fn has_newer_version<'a>(&'a self, key: &'a str, wrapped: &'a WrappedKey) -> StoreFuture<'a, bool> {
+        Box::pin(async move {
+            let used = version_of(wrapped).ok_or_else(malformed_response)?;
+            Ok(self.retry.run(|| self.latest_version(key)).await? > used)
+        })
+    }
+
+    fn renew_login(&self) -> PortFuture<'_, ()> {
+        Box::pin(self.renew_token())
+    }
+
+    fn log_out(&self) -> PortFuture<'_, ()> {
+        Box::pin(self.revoke_token())
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::Endpoint;
+    use crate::config::{Endpoint, VaultAuth};
 
     #[test]
     fn redirects_lead_only_to_configured_servers() {
@@ -195,7 +276,7 @@ mod tests {
             redirect_authorities: vec!["active".to_owned()],
             mount: "transit".to_owned(),
             namespace: None,
-            token_file: "token".into(),
+            auth: VaultAuth::TokenFile("token".into()),
         };
         for (location, expected) in [
             ("https://vault:8200/v1/x", Some("vault:8200")),

@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use bascule_api::peer::v1::{self as peer, ArchiveReport, DiskSpace, GreetAnswer, GreetRequest, GroupState};
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{GroupId, NodeId};
-use bascule_ports::cluster::{NearLimit, NodeReadiness, StorageHealth};
+use bascule_ports::cluster::{NearLimit, NodeReadiness, SealHealth, StorageHealth};
 use bascule_statemachine::ports::disk_space::{DataDisk, DiskPressure};
 
 use crate::clocks::ClockReading;
@@ -165,17 +165,28 @@ fn read_space(disk: &DiskSpace) -> DataDisk {
 
 /// Converts a node's readiness to its wire format.
 pub(crate) fn write_readiness(it: NodeReadiness) -> peer::Readiness {
-    let NodeReadiness { not_ready_reason, is_hung, cannot_store, near_limits } = it;
+    let NodeReadiness { not_ready_reason, is_hung, cannot_store, near_limits, seal } = it;
     let write = |NearLimit { stage, group }| peer::NearLimit { stage, group: group.map(|group| group.0) };
     let near_limits = near_limits.into_iter().map(write).collect();
-    peer::Readiness { not_ready_reason: not_ready_reason.unwrap_or_default(), hung: is_hung, cannot_store, near_limits }
+    let seal = seal.map(|SealHealth { checked, unseal_error, rewrap_error }| peer::SealHealth {
+        checked_ms: checked.map(|time| time.0),
+        unseal_error,
+        rewrap_error,
+    });
+    let not_ready_reason = not_ready_reason.unwrap_or_default();
+    peer::Readiness { not_ready_reason, hung: is_hung, cannot_store, near_limits, seal }
 }
 
 fn read_readiness(it: peer::Readiness) -> NodeReadiness {
     let not_ready_reason = Some(it.not_ready_reason).filter(|reason| !reason.is_empty());
     let read = |peer::NearLimit { stage, group }| NearLimit { stage, group: group.map(GroupId) };
     let near_limits = it.near_limits.into_iter().map(read).collect();
-    NodeReadiness { not_ready_reason, is_hung: it.hung, cannot_store: it.cannot_store, near_limits }
+    let seal = it.seal.map(|peer::SealHealth { checked_ms, unseal_error, rewrap_error }| SealHealth {
+        checked: checked_ms.map(Millis),
+        unseal_error,
+        rewrap_error,
+    });
+    NodeReadiness { not_ready_reason, is_hung: it.hung, cannot_store: it.cannot_store, near_limits, seal }
 }
 
 /// Converts the health of a node's storage to its wire format.

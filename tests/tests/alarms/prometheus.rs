@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use bascule_api::reasons::{Again, Reason};
 use bascule_tests::{Outcome, peers, skip};
 use serde_json::{Value, json};
 
@@ -40,6 +41,31 @@ fn run_on(program: &Path, verb: &str, content: &Value) -> Outcome {
 fn a_healthy_hour_fires_no_alert_and_failures_fire_each() -> Outcome {
     let Some(program) = promtool("prometheus::a_healthy_hour")? else { return Ok(()) };
     run(&program, "test", &deploy("prometheus/alerts.test.yaml"))
+}
+
+/// A new reason of this kind fails here until an alert covers it.
+#[test]
+fn each_lasting_refusal_that_is_not_the_fault_of_the_request_fires_an_alert() -> Outcome {
+    let Some(program) = promtool("prometheus::each_lasting_refusal")? else { return Ok(()) };
+    let is_state = |reason: &&Reason| match reason {
+        // These come from other callers' changes and from the caller's own deadline.
+        Reason::ConcurrentModification | Reason::DeadlineExceeded => false,
+        Reason::Internal | Reason::Unauthenticated | Reason::CredentialsExpired => true,
+        other => other.again() != Again::Never,
+    };
+    let test = |reason: &Reason| {
+        let labels = format!(r#"{{outcome="{}"}}"#, reason.name());
+        let series = json!([
+            {"series": r#"up{job="bascule", instance="a"}"#, "values": "1x20"},
+            {"series": format!("bascule_calls_total{labels}"), "values": "0+9x20"},
+        ]);
+        let expr = r#"group by (outcome) (ALERTS{alertstate="firing", outcome!=""})"#;
+        let check = json!({"expr": expr, "eval_time": "20m", "exp_samples": [{"labels": labels, "value": 1}]});
+        json!({"interval": "1m", "input_series": series, "promql_expr_test": [check]})
+    };
+    let tests: Vec<Value> = Reason::ALL.iter().filter(is_state).map(test).collect();
+    let rules = deploy("prometheus/alerts.yaml").canonicalize()?;
+    run_on(&program, "test", &json!({"rule_files": [rules], "tests": tests}))
 }
 
 #[test]

@@ -116,7 +116,7 @@ impl Peer {
         format!("endpoint = 'https://127.0.0.1:{}'\nca_file = 'ca.pem'", self.port)
     }
 
-    /// The token gets only the policy that the manual gives.
+    /// The token gets only the policies that the manual gives: `bascule`, and `destroy` for every cluster and account.
     async fn start_vault(&mut self, program: &Path) -> Outcome<(String, String)> {
         let mut command = self.command(program)?;
         command.args(["server", "-dev-tls", "-dev-no-store-token", "-dev-root-token-id", ROOT_TOKEN]);
@@ -127,14 +127,48 @@ impl Peer {
         until("Vault starts", 4 * WAIT_TIMEOUT, mount).await?;
         let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/key-providers.md"))?;
         self.vault("sys/policies/acl/bascule", json!({ "policy": between(&manual, "```hcl", "```")? })).await?;
-        let created = self.vault("auth/token/create", json!({ "policies": ["bascule"] })).await?;
-        let token = between(&created, "\"client_token\":\"", "\"")?.to_owned();
+        let rule = manual.lines().find(|line| line.starts_with("path") && line.contains("CLUSTER-ACCOUNT-"));
+        let rule = rule.context("no rule for destroying keys")?;
+        let rules: Vec<_> = (0..16).map(|digit| rule.replace("CLUSTER-ACCOUNT-", &format!("{digit:x}"))).collect();
+        self.vault("sys/policies/acl/destroy", json!({ "policy": rules.join("\n") })).await?;
+        let token = self.vault_token(&["bascule", "destroy"]).await?;
         Ok((format!("type = 'vault'\ntoken_file = 'credentials'\n{}", self.endpoint()), token))
     }
 
     /// Calls Vault as its administrator.
     pub async fn vault(&self, path: &str, input: Value) -> Outcome<String> {
-        self.post(&format!("v1/{path}"), &[("x-vault-token", ROOT_TOKEN)], input.to_string()).await
+        self.vault_as(ROOT_TOKEN, path, input).await
+    }
+
+    pub async fn vault_as(&self, token: &str, path: &str, input: Value) -> Outcome<String> {
+        self.post(&format!("v1/{path}"), &[("x-vault-token", token)], input.to_string()).await
+    }
+
+    pub async fn vault_token(&self, policies: &[&str]) -> Outcome<String> {
+        let input = json!({ "policies": policies, "no_default_policy": true });
+        Ok(between(&self.vault("auth/token/create", input).await?, "\"client_token\":\"", "\"")?.to_owned())
+    }
+
+    /// Makes the provider log in with AppRole and the policy `bascule`. Returns the secret id in `credentials`.
+    pub async fn use_approle(&self) -> Outcome<String> {
+        let secret = "test-secret-id";
+        for (path, input) in [
+            ("sys/auth/approle", json!({ "type": "approle" })),
+            ("auth/approle/role/node", json!({ "token_policies": ["bascule"], "token_no_default_policy": true })),
+            ("auth/approle/role/node/role-id", json!({ "role_id": "node" })),
+            ("auth/approle/role/node/custom-secret-id", json!({ "secret_id": secret })),
+        ] {
+            self.vault(path, input).await?;
+        }
+        self.replace_token_file("auth = 'approle'\nrole_id = 'node'\nsecret_id_file")?;
+        fs::write(self.path("credentials"), secret)?;
+        Ok(secret.to_owned())
+    }
+
+    /// Replaces the name `token_file` in the provider file.
+    pub fn replace_token_file(&self, settings: &str) -> Outcome {
+        let file = self.path("providers.toml");
+        Ok(fs::write(&file, fs::read_to_string(&file)?.replace("token_file", settings))?)
     }
 
     /// From then on, moto verifies signatures, and allows only the actions that the manual lists.

@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 
-use super::node::{Node, read_canary, revealing_files, store_canary, use_operator};
+use super::node::{Node, await_check, read_canary, revealing_files, store_canary, use_operator};
 use crate::providers::peers::{Kind, NAME, Peer, SOFTHSM_CONF};
 use crate::providers::setup::cli;
 
@@ -20,8 +20,9 @@ async fn without_its_secret(node: &mut Node, seal: &str, secret: &str) -> Outcom
     node.basculed("renew --config node.toml")?;
     let finding = node.doctor("seal")?;
     ensure!(finding.contains("same file system") && finding.contains(secret), "{finding}");
+    await_check(&daemon, None).await?;
     fs::rename(node.at(secret), node.at("away"))?;
-    daemon.reload()?;
+    await_check(&daemon, Some("Do not restart")).await?;
     store_canary(&daemon).await?;
     cli(&daemon, "cluster rotation start root-key ca --wait 120")?;
     read_canary(&daemon)?;

@@ -11,6 +11,7 @@ use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use serde_json::Value;
 
 use crate::providers::setup::{cli, event};
@@ -152,6 +153,22 @@ pub async fn store_canary(daemon: &Daemon) -> Outcome {
     cli(daemon, "bus create private --kms-key-identifier private")?;
     cli(daemon, "archive create private --bus private")?;
     Client::operator(daemon).await?.put_one(event("private")).await.map(drop)
+}
+
+/// Starts a check of the seal, and waits until the status and the metric agree: on a failure with `words`, or on none.
+pub async fn await_check(daemon: &Daemon, words: Option<&str>) -> Outcome {
+    daemon.reload()?;
+    let agree = async || {
+        let status = cli(daemon, "cluster status")?;
+        let (seal, wrong) = (&status["Seals"][0], status["Wrong"].to_string());
+        let is_shown = match words {
+            Some(words) => wrong.contains("could not open its seal") && wrong.contains(words),
+            None => seal["CheckTime"].is_string() && !wrong.contains("its seal"),
+        };
+        let metric = daemon.metrics()?.get(r#"bascule_seal_failing{step="unseal"}"#).map(|value| *value > 0.0);
+        Ok((is_shown && metric == Some(words.is_some())).then_some(()))
+    };
+    until(&format!("the check of the seal finds {words:?}"), WAIT_TIMEOUT, agree).await
 }
 
 pub fn read_canary(daemon: &Daemon) -> Outcome {

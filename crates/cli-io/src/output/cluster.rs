@@ -183,6 +183,9 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     if !response.storage.is_empty() {
         parts.push(OutputBlock::Block(response.storage.iter().map(damage::summary).collect()));
     }
+    if !response.seals.is_empty() {
+        parts.push(OutputBlock::Block(response.seals.iter().map(problems::seal::summary).collect()));
+    }
     parts.push(rows(&groups, &GROUP_COLUMNS));
     let moves = response.plan.as_ref().map(plan_lines).unwrap_or_default();
     if !moves.is_empty() {
@@ -214,6 +217,7 @@ pub fn status(response: &DescribeClusterResponse) -> CommandOutput {
     let archives = Record::all(&response.incomplete_archives).into_iter().map(RecordValue::Record);
     let unchecked = response.unchecked_archive_node_ids.iter().copied().map(RecordValue::Number);
     let json = json.list("IncompleteArchives", archives.collect()).list("UncheckedArchiveNodeIds", unchecked.collect());
+    let json = json.list("Seals", Record::all(&response.seals).into_iter().map(RecordValue::Record).collect());
     let json = json.list("Disks", Record::all(&response.disks).into_iter().map(RecordValue::Record).collect());
     let json = json.list("Storage", Record::all(&response.storage).into_iter().map(RecordValue::Record).collect());
     CommandOutput::new(parts, json)

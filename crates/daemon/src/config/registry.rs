@@ -206,7 +206,7 @@ pub const KEYS: &[ConfigKey] = &[
     ),
     ConfigKey::new("seal.secret_file", Path, Unset).about(
         "In place of a provider: a file with at least 32 random characters, which systemd or Kubernetes supplies at \
-         each start. The commands `init`, `join`, `issue`, `renew`, `revoke`, `recover` and `doctor` need it too.",
+         each start. The running node checks that it is still there. The commands `init`, `join`, `issue`, `renew`, `revoke`, `recover` and `doctor` need it too.",
     ),
     ConfigKey::new("seal.previous_secret_file", Path, Unset)
         .about("For one start with a new seal: the earlier secret or, if the earlier seal is lost, the recovery key."),

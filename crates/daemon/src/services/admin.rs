@@ -48,6 +48,7 @@ pub struct Admin {
 /// # Errors
 /// Fails if the HTTP server fails.
 pub async fn serve(socket: TcpListener, admin: Admin, mut stop: watch::Receiver<bool>) -> io::Result<()> {
+    admin.readiness.export(&admin.metrics.meter());
     let stopping = async move {
         let _ = stop.wait_for(|stop| *stop).await;
     };
@@ -214,7 +215,7 @@ mod tests {
             ("/healthz", "200", "ok\n"),
             ("/readyz", "503", "the node is starting\n"),
             ("/readyz/active", "503", "the node is starting\n"),
-            ("/metrics", "200", ""),
+            ("/metrics", "200", "\nbascule_ready 0\n"),
             ("/archives", "503", "the node is starting\n"),
             ("/audit", "503", "the node is starting\n"),
             ("/revoked/4a01", "503", "the node is starting\n"),

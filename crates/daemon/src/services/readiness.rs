@@ -3,12 +3,14 @@
 
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
+use opentelemetry::metrics::Meter;
+
 use bascule_audit::reader::{LogHead, LogReader};
 use bascule_audit::record::Log;
 use bascule_audit::recorder::{Priority, Recorder};
 use bascule_audit_store::OwnLog;
 use bascule_model::ambient::Clock;
-use bascule_ports::cluster::NearLimit;
+use bascule_ports::cluster::{NearLimit, SealHealth};
 use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::control::NodeState;
 use bascule_targets::role_tokens::TokenIssuer;
@@ -46,6 +48,8 @@ struct ReadinessInputs {
     hang: Option<String>,
     /// What the load monitor has found. It does not make the node unready.
     near_limits: Vec<NearLimit>,
+    /// What the last check of the seal has found. It does not make the node unready.
+    seal: Option<SealHealth>,
 }
 
 /// The readiness state, set by the daemon and read by the admin listener.
@@ -60,6 +64,18 @@ impl Default for Readiness {
 }
 
 impl Readiness {
+    /// Registers the metric. Each scrape computes it, so it has a value in every phase, before any service runs.
+    pub fn export(self: &Arc<Self>, meter: &Meter) {
+        let readiness = Arc::downgrade(self);
+        meter
+            .u64_observable_gauge("bascule_ready")
+            .with_description("1 if this node is ready, as `/readyz` says. 0 while it starts, waits or stops.")
+            .with_callback(move |observer| {
+                observer.observe(u64::from(readiness.upgrade().is_some_and(|it| it.check().is_ok())), &[]);
+            })
+            .build();
+    }
+
     /// Marks startup as complete.
     pub fn serving(&self, services: &BaseServices, clock: Arc<dyn Clock>) {
         let (groups, view_store) = (Arc::downgrade(&services.groups), Arc::downgrade(&services.view_store));
@@ -75,6 +91,7 @@ impl Readiness {
             clock,
             hang: None,
             near_limits: Vec::new(),
+            seal: None,
         };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (LifecyclePhase::Serving, Some(watched));
     }
@@ -97,6 +114,18 @@ impl Readiness {
     pub fn near_limits(&self) -> Vec<NearLimit> {
         let inner = self.inner.lock().unwrap_or_else(PoisonError::into_inner);
         inner.1.as_ref().map(|watched| watched.near_limits.clone()).unwrap_or_default()
+    }
+
+    /// Sets the state of the seal, which peers hear of together with the node's readiness.
+    pub fn set_seal(&self, seal: SealHealth) {
+        if let Some(watched) = &mut self.inner.lock().unwrap_or_else(PoisonError::into_inner).1 {
+            watched.seal = Some(seal);
+        }
+    }
+
+    /// Returns the state of the seal, if the node has one.
+    pub fn seal(&self) -> Option<SealHealth> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.seal.clone()
     }
 
     /// Marks the start of shutdown.

@@ -76,7 +76,6 @@ struct Watchdog {
     suspension: Suspension,
     /// For how many checks in a row the node was not ready.
     not_ready_checks: u64,
-    ready_gauge: Gauge<u64>,
     hung_gauge: Gauge<u64>,
 }
 
@@ -99,7 +98,6 @@ pub fn start(
         readiness: Arc::clone(readiness),
         suspension: services.auditor.suspension().clone(),
         not_ready_checks: NOT_READY_AFTER_CHECKS,
-        ready_gauge: gauge("bascule_ready", "1 if this node is ready, as in `bascule cluster status`."),
         hung_gauge: gauge(
             "bascule_hung",
             "1 while a `part` of the node hangs or is very slow: `data`, `raft_log`, `tables`, `audit`, `history`, \
@@ -172,10 +170,15 @@ impl Watchdog {
         let reason = self.readiness.check().err();
         self.not_ready_checks = if reason.is_some() { self.not_ready_checks + 1 } else { 0 };
         let not_ready_reason = reason.filter(|_| hang.is_some() || self.not_ready_checks >= NOT_READY_AFTER_CHECKS);
-        self.ready_gauge.record(u64::from(not_ready_reason.is_none()), &[]);
         let cannot_store = hang.is_some_and(|it| it.severity == Severity::CannotStore);
-        let near_limits = self.readiness.near_limits();
-        groups.set_readiness(NodeReadiness { not_ready_reason, is_hung: hang.is_some(), cannot_store, near_limits });
+        let (near_limits, seal) = (self.readiness.near_limits(), self.readiness.seal());
+        groups.set_readiness(NodeReadiness {
+            not_ready_reason,
+            is_hung: hang.is_some(),
+            cannot_store,
+            near_limits,
+            seal,
+        });
     }
 }
 

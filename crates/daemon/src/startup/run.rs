@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use opentelemetry::metrics::Counter;
 use tokio::net::TcpListener;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::timeout;
 
 use bascule_ingress::audit::Auditor;
@@ -42,7 +42,7 @@ use crate::services::admin_access::AdminAccess;
 use crate::services::bootstrap::{self, Bootstrap};
 use crate::services::readiness::{self, Readiness};
 use crate::services::wait_for_space::{self, WaitOutcome};
-use crate::services::{own_audit_logs, watchdog};
+use crate::services::{own_audit_logs, seal_watch, watchdog};
 use crate::startup::api_listeners::ApiAddresses;
 use crate::startup::node::RunningNode;
 use crate::telemetry::metrics::{self, MetricsRegistry};
@@ -50,6 +50,7 @@ use crate::telemetry::{self, LogLevelHandle};
 use crate::trust::cert_watcher::CertWatcher;
 use crate::trust::listener_certificates::{self, Reloader};
 use crate::trust::revocations::RevocationStatus;
+use crate::trust::seal::proof::SealedNode;
 use crate::trust::{sandbox, seal};
 
 /// The parameters for running a node.
@@ -297,14 +298,14 @@ impl NodeRun<'_> {
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
-        self.watch_readiness(&context, &started);
+        let check_seal = self.watch_readiness(&context, &started);
         if let Some(bound) = self.options.bound.take() {
             bound(&addresses, started.running_node.api.console_links.as_deref())?;
         }
         self.print_ready(&addresses);
         context.notify.ready();
         let ended = tokio::select! {
-            ended = self.serve(&mut signals, &context, &started) => ended,
+            ended = self.serve(&mut signals, &context, &started, &check_seal) => ended,
             // Stop on corruption: readers would otherwise retry forever, and peers can take over.
             what = databases::wait_for_corruption(state.databases.as_ref()) => ShutdownReason::Damaged(what),
         };
@@ -453,10 +454,17 @@ impl NodeRun<'_> {
             .await
     }
 
-    /// Ends the startup phase of readiness, and starts the watchdog.
-    fn watch_readiness(&self, context: &ProcessContext, started: &StartedNode) {
+    /// Ends the startup phase of readiness, and starts the watchdog. Returns what triggers a check of the seal.
+    fn watch_readiness(&self, context: &ProcessContext, started: &StartedNode) -> Arc<Notify> {
         let (services, clock) = (started.running_node.services(), Arc::clone(&context.env.clock));
         context.readiness.serving(services, Arc::clone(&clock));
+        let node = SealedNode {
+            settings: self.options.settings.clone(),
+            renewal: Arc::clone(&started.bootstrap.renewal),
+            key_folder: started.bootstrap.key_providers.folder(),
+            spawn: self.runtimes.tasks(),
+        };
+        let check_seal = seal_watch::start(node, &context.readiness, Arc::clone(&clock), &context.metrics.meter());
         crate::services::load::start(
             services,
             &context.readiness,
@@ -466,6 +474,7 @@ impl NodeRun<'_> {
         );
         let folders = (&self.options.settings, &self.options.folder);
         watchdog::start(folders, services, &context.readiness, &context.metrics.meter(), &*self.runtimes.tasks());
+        check_seal
     }
 
     /// Starts the scrub, and the task that acts on its findings.
@@ -513,6 +522,7 @@ impl NodeRun<'_> {
         signals: &mut Signals,
         context: &ProcessContext,
         started: &StartedNode,
+        check_seal: &Notify,
     ) -> ShutdownReason {
         loop {
             tokio::select! {
@@ -521,7 +531,10 @@ impl NodeRun<'_> {
                         tracing::info!(signal = name, "stopping");
                         return ShutdownReason::Signal(name);
                     }
-                    SignalAction::Reload => self.reload(context, started),
+                    SignalAction::Reload => {
+                        self.reload(context, started);
+                        check_seal.notify_one();
+                    }
                 },
                 ended = self.runtimes.monitor.first() => {
                     tracing::warn!(kind = ?ended.kind, panicked = ended.panicked, "critical task exited; stopping");

@@ -95,9 +95,16 @@ impl KeyProviders {
         peers.key_files = Some(Arc::new(Handler(Arc::clone(&self.transfer))));
     }
 
-    /// Starts the metrics and the synchronization of key files.
+    /// This node's local keys.
+    #[must_use]
+    pub fn folder(&self) -> Arc<KeyFolder> {
+        self.transfer.folder()
+    }
+
+    /// Starts the metrics, the renewal of tokens and the synchronization of key files.
     pub fn start(&self, meter: &Meter, spawn: &dyn Spawn) {
         self.registry.record_metrics(meter);
+        spawn.spawn(TaskKind::Maintenance, Box::pin(Arc::clone(&self.registry).renew_logins()));
         spawn.spawn(TaskKind::Maintenance, Box::pin(Arc::clone(&self.transfer).run(meter.clone())));
     }
 }

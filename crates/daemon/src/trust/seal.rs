@@ -6,9 +6,10 @@
 //!
 //! In: the settings, the headers of the key files, a provider or a supplied secret.
 //! Out: the `Seal` in the settings, through which all key files are read and written.
-//! Never: makes a sealed node's file plain unless `seal.remove` is set, or contacts a provider after the start.
+//! Never: makes a sealed node's file plain unless `seal.remove` is set.
 
 pub mod files;
+pub mod proof;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -100,7 +101,10 @@ pub async fn open_at_start(settings: &Settings, spawn: Arc<dyn Spawn>, waiting: 
     }
     loop {
         match opener.attempt(&files, Writes::Configured).await {
-            Ok(seal) => return files::rewrite(settings, &files, &seal).map(|()| seal),
+            Ok(seal) => {
+                opener.sealer.log_out().await;
+                return files::rewrite(settings, &files, &seal).map(|()| seal);
+            }
             Err(SealError::Final(why)) => return Err(Error::Seal { why }),
             Err(SealError::Provider(why)) if why == logged => {}
             Err(SealError::Provider(why)) => {
@@ -147,7 +151,9 @@ fn open_once(
     let runtime = system::runtime("bascule-seal", Some(1));
     let runtime = runtime.map_err(|source| Error::System { what: "a runtime", source })?;
     let spawn = Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
-    let opened = runtime.block_on(Opener::new(settings, recovery, spawn)?.attempt(files, writes));
+    let mut opener = Opener::new(settings, recovery, spawn)?;
+    let opened = runtime.block_on(opener.attempt(files, writes));
+    runtime.block_on(opener.sealer.log_out());
     // A PKCS#11 module may hang.
     runtime.shutdown_timeout(Duration::from_millis(SEAL_RETRY_MS));
     opened.map_err(|error| match error {
@@ -158,6 +164,20 @@ fn open_once(
 
 fn sealed(files: &[KeyFile]) -> impl Iterator<Item = (&KeyFile, &SealHeader)> {
     files.iter().filter_map(|file| Some((file, file.header.as_ref()?)))
+}
+
+/// Unwraps each distinct header of the files.
+async fn open_keys(sealer: &mut Sealer, files: &[KeyFile]) -> Result<Vec<Arc<SealKey>>, SealError> {
+    let mut keys: Vec<Arc<SealKey>> = Vec::new();
+    for (file, header) in sealed(files) {
+        if keys.iter().all(|key| key.header != *header) {
+            keys.push(Arc::new(sealer.open(header.clone()).await.map_err(|error| match error {
+                SealError::Final(why) => SealError::Final(cannot_open(file, header, &why)),
+                SealError::Provider(why) => SealError::Provider(format!("{why} (to open `{}`)", file.path.display())),
+            })?));
+        }
+    }
+    Ok(keys)
 }
 
 fn cannot_open(file: &KeyFile, header: &SealHeader, why: &str) -> String {
@@ -209,18 +229,16 @@ impl<'a> Opener<'a> {
         Ok(Self { settings, sealer, wrapper: wrapper.filter(|_| !settings.sealing.remove) })
     }
 
-    async fn attempt(&mut self, files: &[KeyFile], writes: Writes) -> Result<Seal, SealError> {
-        let mut keys: Vec<Arc<SealKey>> = Vec::new();
-        for (file, header) in sealed(files) {
-            if keys.iter().all(|key| key.header != *header) {
-                keys.push(Arc::new(self.sealer.open(header.clone()).await.map_err(|error| match error {
-                    SealError::Final(why) => SealError::Final(cannot_open(file, header, &why)),
-                    SealError::Provider(why) => {
-                        SealError::Provider(format!("{why} (to open `{}`)", file.path.display()))
-                    }
-                })?));
-            }
+    /// A failed rewrap must not stop a start. The running node tries again, and reports it.
+    async fn newest_wrapping(&mut self, key: &Arc<SealKey>, files: &[KeyFile]) -> Arc<SealKey> {
+        match self.sealer.rewrap(key).await {
+            Ok(Some(newer)) if files::check_writable(files).is_ok() => Arc::new(newer),
+            _ => Arc::clone(key),
         }
+    }
+
+    async fn attempt(&mut self, files: &[KeyFile], writes: Writes) -> Result<Seal, SealError> {
+        let keys = open_keys(&mut self.sealer, files).await?;
         // The root key's file is rewritten first, so its seal is the newest. Other files may come from another node.
         let of_root = files.first().is_some_and(|file| file.path == self.settings.root_key && file.header.is_some());
         let active = match (writes, self.wrapper.as_ref().zip(self.settings.recovery_key)) {
@@ -230,7 +248,7 @@ impl<'a> Opener<'a> {
                 let is_wanted =
                     |header: &SealHeader| wrapper.wraps(header) && recovery.is_recipient_of(&header.for_recovery);
                 Some(match keys.first().filter(|key| of_root && is_wanted(&key.header)) {
-                    Some(key) if self.sealer.has_wrapper_of(key).await => Arc::clone(key),
+                    Some(key) if self.sealer.has_wrapper_of(key).await => self.newest_wrapping(key, files).await,
                     _ => {
                         files::check_writable(files).map_err(SealError::Final)?;
                         Arc::new(self.sealer.create(wrapper, &recovery).await?)

@@ -112,8 +112,12 @@ impl RotatedFiles {
     pub(super) fn add_root_key(&self, text: &[u8], wrapped: &[u8]) -> Result<(), String> {
         let line = RootKeys::parse(text, Arc::clone(&self.env.entropy)).ok_or("the new root key is damaged")?;
         let (new, copy) = (line.active(), self.key_folder.join(format!("{NEW_ROOT_KEY}{}", line.id())));
-        let root = self.load_root().map_err(|error| error.chain())?;
-        if let Err(error) = root.append(Arc::clone(&new), &self.root_key, &self.seal) {
+        let appended = {
+            // A rewrap of the seal replaces the same file.
+            let _lock = self.renewal.lock_files();
+            self.load_root().map_err(|error| error.chain())?.append(Arc::clone(&new), &self.root_key, &self.seal)
+        };
+        if let Err(error) = appended {
             if !self.seal.is_plain() {
                 return Err(format!("{}; make the folder of `keys.root` writable", Error::Keys(error).chain()));
             }

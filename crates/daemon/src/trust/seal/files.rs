@@ -30,6 +30,14 @@ pub struct KeyFile {
     pub header: Option<SealHeader>,
 }
 
+impl KeyFile {
+    /// Whether it has the key that `seal` writes, but wrapped by another version of the provider's key.
+    #[must_use]
+    pub fn has_other_wrapping(&self, seal: &Seal) -> bool {
+        self.header.as_ref().zip(seal.header()).is_some_and(|(own, active)| own.id == active.id && *own != active)
+    }
+}
+
 /// Lists the key files, the root key's first. Leaves out damaged sealed files, which their readers report or replace.
 ///
 /// # Errors
@@ -74,7 +82,7 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
     for path in leftovers(settings, files) {
         erasing(&path, || fs::remove_file(&path)).map_err(|error| failed(&path, error))?;
     }
-    let outdated: Vec<_> = files.iter().filter(|file| file.header.as_ref() != seal.header()).collect();
+    let outdated: Vec<_> = files.iter().filter(|file| file.header != seal.header()).collect();
     for KeyFile { path, .. } in &outdated {
         replace(path, seal).map_err(|error| failed(path, error))?;
     }
@@ -86,6 +94,41 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
         tracing::warn!(
             "the disk may keep traces of the plain keys; rotate them when all nodes are sealed (docs/security/seal.md)"
         );
+    }
+    Ok(())
+}
+
+/// Rewrites the files that have the key of `seal` in another wrapping. The caller keeps other writers away.
+///
+/// The old content is not overwritten: it is sealed, and another thread may be reading it.
+///
+/// # Errors
+/// Names the first file that cannot be replaced. A later call continues.
+pub fn rewrap(files: &[KeyFile], seal: &Seal) -> Result<(), String> {
+    for KeyFile { path, .. } in files.iter().filter(|file| file.has_other_wrapping(seal)) {
+        let replaced = path.canonicalize().and_then(|path| {
+            data_dir::replace(&path, &staging_path(&path), &seal.encode(&seal.decode(&read(&path)?)?)?)
+        });
+        replaced.map_err(|error| format!("cannot replace `{}`: {error}", path.display()))?;
+    }
+    Ok(())
+}
+
+/// Checks the files that [`scan`] may have left out, but that a start needs.
+///
+/// # Errors
+/// Fails unless `seal` opens the root key, or if a sealed key in `tls.folder` is damaged.
+pub fn check_intact(settings: &Settings, seal: &Seal) -> Result<(), String> {
+    let failed = |path: &Path, error: io::Error| format!("cannot read `{}`: {error}", path.display());
+    let root = read(&settings.root_key).and_then(|stored| match SealHeader::of(&stored)? {
+        Some(_) => seal.decode(&stored),
+        None => Err(io::Error::other("it was replaced by a file that is not sealed")),
+    });
+    root.map_err(|error| failed(&settings.root_key, error))?;
+    for path in [AUTHORITY_KEY, NODE_KEY, SERVER_KEY].map(|name| settings.tls.folder.join(name)) {
+        if let Ok(stored) = read(&path) {
+            SealHeader::of(&stored).map_err(|error| failed(&path, error))?;
+        }
     }
     Ok(())
 }

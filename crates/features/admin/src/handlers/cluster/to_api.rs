@@ -2,7 +2,8 @@
 
 use bascule_api::admin::v1::{
     CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, GroupReplica,
-    NearLimit, Node, NodeDisk, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep, Upgrade,
+    NearLimit, Node, NodeDisk, NodeSeal, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep,
+    Upgrade,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -81,7 +82,13 @@ pub(super) fn cluster(
         time_ahead_seconds: 0,
         growth: super::growth::describe(view),
         near_limits: status.nodes.iter().flat_map(|(id, seen)| near_limits(*id, seen)).collect(),
+        seals: status.nodes.iter().filter_map(|(id, seen)| seal(*id, seen)).collect(),
     })
+}
+
+fn seal(node: NodeId, seen: &NodeStatus) -> Option<NodeSeal> {
+    let port::SealHealth { checked, unseal_error, rewrap_error } = seen.readiness.as_ref()?.seal.clone()?;
+    Some(NodeSeal { node_id: node.0, check_time: checked.map(timestamp), unseal_error, rewrap_error })
 }
 
 fn near_limits(node: NodeId, seen: &NodeStatus) -> impl Iterator<Item = NearLimit> {

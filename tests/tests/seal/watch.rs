@@ -1,0 +1,78 @@
+//! A running node finds what would stop its next start, and follows the rotation of its key in Vault.
+
+use std::fs;
+
+use anyhow::{Context as _, ensure};
+use bascule_tests::Outcome;
+use bascule_tests::daemon::Daemon;
+use bascule_tests::wait::{WAIT_TIMEOUT, until};
+use serde_json::json;
+
+use super::node::{Node, await_check, read_canary, store_canary};
+use crate::providers::peers::{Kind, NAME, Peer};
+
+fn start(node: &Node, seal: &str) -> Outcome<Daemon> {
+    node.configure(seal)?;
+    node.basculed("init --config node.toml")?;
+    node.issue_operator()?;
+    node.start()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_secret_or_a_damaged_file_is_reported_until_it_is_restored() -> Outcome {
+    let node = Node::new()?;
+    let daemon = start(&node, "secret_file = 'a'")?;
+    for (file, content, words) in [
+        ("a", "c".repeat(32), "that secret is neither"),
+        ("node/keys/root.key", "bascule-sealed-1:00".to_owned(), "damaged"),
+        ("node/keys/root.key", "other".to_owned(), "not sealed"),
+    ] {
+        let intact = fs::read(node.at(file))?;
+        fs::write(node.at(file), content)?;
+        await_check(&daemon, Some(words)).await?;
+        fs::write(node.at(file), intact)?;
+        await_check(&daemon, None).await?;
+    }
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn old_versions_in_vault_can_be_retired_and_a_lost_login_is_reported() -> Outcome {
+    let Some(peer) = Peer::start(Kind::Vault, "seal::watch").await? else { return Ok(()) };
+    let (secret, mut node) = (peer.use_approle().await?, Node::new()?);
+    node.keys += &format!("providers = '{}'", peer.path("providers.toml"));
+    let mut daemon = start(&node, &format!("provider = '{NAME}'"))?;
+    store_canary(&daemon).await?;
+    let finding = node.doctor("seal")?;
+    let key = finding.split('`').find(|word| word.starts_with("bascule-seal-")).context("no key")?;
+    let (rotate, config) = (format!("transit/keys/{key}/rotate"), format!("transit/keys/{key}/config"));
+
+    // A start rewraps before the node is ready.
+    daemon.terminate()?;
+    peer.vault(&rotate, json!({})).await?;
+    node.start()?.kill9()?;
+    peer.vault(&config, json!({ "min_decryption_version": 2 })).await?;
+    let daemon = node.start()?;
+
+    // A running node does so even if its version is already retired.
+    let before = node.key_files()?;
+    peer.vault(&rotate, json!({})).await?;
+    peer.vault(&config, json!({ "min_decryption_version": 3 })).await?;
+    daemon.reload()?;
+    let are_rewrapped = async || {
+        let is_changed = |(path, old): (_, &Vec<u8>)| fs::read(path).is_ok_and(|now| now != *old);
+        Ok(before.iter().all(is_changed).then_some(()))
+    };
+    until("every key file is rewrapped", WAIT_TIMEOUT, are_rewrapped).await?;
+    await_check(&daemon, None).await?;
+    read_canary(&daemon)?;
+    daemon.end()?;
+    let daemon = node.start()?;
+    read_canary(&daemon)?;
+
+    // Its tokens stay valid, but a start would need a new one.
+    peer.vault("auth/approle/role/node/secret-id/destroy", json!({ "secret_id": secret })).await?;
+    await_check(&daemon, Some("rejects the login")).await?;
+    ensure!(!daemon.log_tail().contains(&secret));
+    daemon.end()
+}
