@@ -23,6 +23,7 @@ tests:
   - {series: 'bascule_rotation_steps_remaining{job="bascule", instance="a"}', values: '0x20 2x5 0x33 1x29'}
   - {series: 'bascule_quota_used{job="bascule", instance="a", account="1", quota="StoredBytes"}', values: '50x60 95x29'}
   - {series: 'bascule_quota_limit{job="bascule", instance="a", account="1", quota="StoredBytes"}', values: '100x90'}
+  - {series: 'bascule_signer_up{job="bascule", instance="a"}', values: '1x20 0 1x38 0x29'}
   - {series: 'bascule_rotation_old_keys_accepted{job="bascule", instance="a"}', values: '0x20 1x69'}
   - {series: 'bascule_listener_cert_expiry_timestamp_seconds{job="bascule", instance="a", listener="aws"}', values: '609000x90'}
   - {series: 'bascule_region_link_up{job="bascule", instance="a", peer_region="eu-west-1"}', values: '1x60 0x29'}
@@ -73,6 +74,7 @@ tests:
     - {labels: '{alertname="BasculeDeadLetters"}', value: 1}
     - {labels: '{alertname="BasculeDeadLettersDropped"}', value: 1}
     - {labels: '{alertname="BasculeCertificateExpires"}', value: 1}
+    - {labels: '{alertname="BasculeSignerDown"}', value: 1}
     - {labels: '{alertname="BasculeRotationWaits"}', value: 1}
     - {labels: '{alertname="BasculeQuotaNearlyUsed"}', value: 1}
     - {labels: '{alertname="BasculeOldKeysAccepted"}', value: 1}

@@ -229,6 +229,13 @@ groups:
     annotations:
       summary: A certificate or revocation list of {{ $labels.instance }} expires soon.
       runbook_url: docs/troubleshooting.md#certificate-expired
+  - alert: BasculeSignerDown
+    expr: bascule_signer_up == 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The node {{ $labels.instance }} cannot sign certificates or role tokens.
+      runbook_url: docs/security/signer.md#when-the-signer-is-down
   - alert: BasculeRotationWaits
     expr: bascule_rotation_steps_remaining > 0
     for: 15m

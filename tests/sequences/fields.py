@@ -144,6 +144,7 @@ ALWAYS: dict[str, Values] = {
     "api_key_name key": ["x-key", "x-other"],
     "Schemas.type": ["SCHEMA_TYPE_JSON_SCHEMA_DRAFT4"],
     "preset": ["WEBHOOK_PRESET_GITHUB"],
+    "signer": ["local"],
     "signing_keys": [PUBLIC_KEY],
     "metric_name metric_names": ["FailedInvocations", "MatchedEvents"],
     "log_type": ["ERROR_LOGS", "INFO_LOGS", "TRACE_LOGS"],

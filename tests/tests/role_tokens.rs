@@ -26,9 +26,9 @@ use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, skip};
 use serde_json::Value;
 
-const ISSUER: &str = "https://events.shop.test/bascule";
+pub const ISSUER: &str = "https://events.shop.test/bascule";
 const KEYS: &str = "/.well-known/jwks.json";
-const PYTHON_ENV: &str = "BASCULE_AWS_PYTHON";
+pub const PYTHON_ENV: &str = "BASCULE_AWS_PYTHON";
 /// Prints the `kid` of each token, after verifying it.
 const VERIFY: &str = "import jwt, sys
 issuer, keys, *tokens = sys.argv[1:]
@@ -48,7 +48,7 @@ fn get(node: &Daemon, path: &str) -> Outcome<(String, String)> {
 }
 
 /// Verifies the tokens with the keys that the node serves, and returns the ids of the keys that signed them.
-fn verify(node: &Daemon, tokens: &[String]) -> Outcome<Vec<String>> {
+pub fn verify(node: &Daemon, tokens: &[String]) -> Outcome<Vec<String>> {
     // This read makes the node's view current.
     run_json(node, &["role-token", "describe"])?;
     let mut python = Command::new(std::env::var(PYTHON_ENV)?);
@@ -60,7 +60,7 @@ fn verify(node: &Daemon, tokens: &[String]) -> Outcome<Vec<String>> {
 }
 
 /// Creates the rule `hook`, whose webhook gets tokens for the audience `shop`.
-async fn hook(client: &Client, receiver: &Receiver) -> Outcome {
+pub async fn hook(client: &Client, receiver: &Receiver) -> Outcome {
     receiver.behave("/hook", "/ok")?;
     let login = Method::RoleToken(RoleTokenAuthorization { audience: "shop".to_owned() });
     let arn = client.destination("hook", &receiver.url("/hook"), login).await?;
@@ -71,7 +71,7 @@ async fn hook(client: &Client, receiver: &Receiver) -> Outcome {
 }
 
 /// Puts several events one by one, which spreads them over the shard groups, and returns the tokens that come with them.
-async fn tokens(client: &Client, receiver: &Receiver) -> Outcome<Vec<String>> {
+pub async fn tokens(client: &Client, receiver: &Receiver) -> Outcome<Vec<String>> {
     let mut ids = Vec::new();
     for _ in 0..6 {
         ids.push(client.put_one(entry("shop", "order", "{}")).await?);

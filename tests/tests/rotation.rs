@@ -6,4 +6,5 @@
 
 mod commands;
 mod one_node;
+mod signers;
 mod three_nodes;

@@ -63,6 +63,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     lines.extend(time_ahead(response));
     lines.extend(response.down_links.iter().map(down_link));
     lines.extend(availability::at_risk(response));
+    lines.extend(response.signer_problems.iter().map(|it| format!("node {} {}", it.node_id, it.problem)));
     lines.extend(response.ending_certificates.iter().map(expiry_warning));
     lines.extend(backups::problem(response));
     lines.extend(backups::damage(response));

@@ -29,6 +29,7 @@ pub mod schema;
 pub mod seal;
 pub mod settings;
 pub mod show;
+pub mod signers;
 pub(crate) mod space;
 pub mod tls;
 

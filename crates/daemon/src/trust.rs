@@ -20,3 +20,4 @@ pub mod revocations;
 pub mod sandbox;
 pub mod seal;
 pub mod secret_files;
+pub mod signers;

@@ -32,6 +32,8 @@ pub struct KeySummary {
     pub authorities: Vec<ClusterAuthority>,
     /// The DER-encoded names of the CAs that are older than the active one.
     pub old_issuers: Vec<Vec<u8>>,
+    /// The names of the external providers, which can be signers.
+    pub providers: Vec<String>,
     /// SHA-256 of the CA certificate that join tokens name, if this node has a peer listener.
     pub join_authority: Option<[u8; 32]>,
 }

@@ -30,6 +30,7 @@ pub mod seal;
 pub mod secret;
 pub mod session;
 pub mod signature;
+pub mod signer;
 mod subkeys;
 #[cfg(test)]
 mod testing;

@@ -1,19 +1,22 @@
 //! The cluster's certificate authority, which issues node and client certificates and signs revocation lists.
 
 use std::fmt;
+use std::sync::Arc;
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateRevocationListParams, DistinguishedName, DnType,
     ExtendedKeyUsagePurpose, IsCa, Issuer, KeyIdMethod, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256,
-    RevokedCertParams, SanType, SerialNumber,
+    PublicKeyData, RevokedCertParams, SanType, SerialNumber, SigningKey,
 };
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use time::OffsetDateTime;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+use bascule_keyring::signer::{ExternalKey, PROBE};
 use bascule_model::id::ClusterId;
 
+use crate::authority_key::{self, AuthorityKey, Signer};
 use crate::error::Error;
 use crate::identity;
 use crate::inventory;
@@ -73,11 +76,11 @@ pub struct IssuedCert {
     pub key: PrivateKey,
 }
 
-/// A CA with its private key.
+/// A CA with its private key, or with a reference to its key at a signer.
 pub struct Authority {
     certificate_pem: String,
     key: PrivateKey,
-    issuer: Issuer<'static, KeyPair>,
+    issuer: Issuer<'static, AuthorityKey>,
     crl_may_begin_unix_s: i64,
 }
 
@@ -89,13 +92,37 @@ impl Authority {
     /// # Errors
     /// Fails with [`Error::BadValidity`] or [`Error::Issue`].
     pub fn create(name: &str, validity: Validity, serial: [u8; 16]) -> Result<Self, Error> {
+        let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
+        Self::self_signed(PrivateKey::from_pem(pair.serialize_pem())?, None, name, validity, serial)
+    }
+
+    /// Like [`Authority::create`], for a key at a signer.
+    ///
+    /// # Errors
+    /// Also fails with [`Error::Signer`], as does everything that this CA signs.
+    pub fn create_at(
+        key: &ExternalKey,
+        signer: Arc<dyn Signer>,
+        name: &str,
+        validity: Validity,
+        serial: [u8; 16],
+    ) -> Result<Self, Error> {
+        Self::self_signed(authority_key::reference(key)?, Some(signer), name, validity, serial)
+    }
+
+    fn self_signed(
+        key: PrivateKey,
+        signer: Option<Arc<dyn Signer>>,
+        name: &str,
+        validity: Validity,
+        serial: [u8; 16],
+    ) -> Result<Self, Error> {
         let mut params = base_params(validity, serial)?;
         params.distinguished_name = named(name);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
-        let key = PrivateKey::from_pem(pair.serialize_pem())?;
-        let certificate_pem = params.self_signed(&pair).map_err(Error::Issue)?.pem();
+        let pair = AuthorityKey::parse(key.expose_pem(), signer)?;
+        let certificate_pem = params.self_signed(&pair).map_err(|error| pair.error(error))?.pem();
         let crl_may_begin_unix_s = validity.not_before_unix_s;
         Ok(Self { certificate_pem, key, issuer: Issuer::new(params, pair), crl_may_begin_unix_s })
     }
@@ -106,17 +133,30 @@ impl Authority {
     /// Fails with [`Error::BadPem`], [`Error::NotAuthority`], [`Error::KeyMismatch`], [`Error::Expired`] or
     /// [`Error::NotYetValid`].
     pub fn from_pem(certificate_pem: &str, key: PrivateKey, now_unix_s: i64) -> Result<Self, Error> {
+        Self::load(certificate_pem, key, None, now_unix_s)
+    }
+
+    /// Like [`Authority::from_pem`], with the signer that a reference needs. Contacts no signer.
+    ///
+    /// # Errors
+    /// Fails like [`Authority::from_pem`].
+    pub fn load(
+        certificate_pem: &str,
+        key: PrivateKey,
+        signer: Option<Arc<dyn Signer>>,
+        now_unix_s: i64,
+    ) -> Result<Self, Error> {
         const WHAT: &str = "CA certificate";
         let bad = || Error::BadPem { what: WHAT };
         let der = CertificateDer::from_pem_slice(certificate_pem.as_bytes()).map_err(|_| bad())?;
         let info = inventory::parse_der(&der)?;
         info.check_valid_at(now_unix_s)?;
-        let pair = KeyPair::from_pem(key.expose_pem()).map_err(|_| Error::BadPem { what: "private key" })?;
+        let pair = AuthorityKey::parse(key.expose_pem(), signer)?;
         let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| bad())?;
         if !parsed.is_ca() {
             return Err(Error::NotAuthority { subject: info.subject });
         }
-        if parsed.public_key().subject_public_key.data.as_ref() != pair.public_key_raw() {
+        if parsed.public_key().subject_public_key.data.as_ref() != pair.der_bytes() {
             return Err(Error::KeyMismatch);
         }
         let issuer = Issuer::from_ca_cert_der(&der, pair).map_err(Error::Issue)?;
@@ -134,6 +174,35 @@ impl Authority {
         &self.key
     }
 
+    /// Returns the CA's key at a signer, or `None` if this node has the private key.
+    pub fn external_key(&self) -> Option<&ExternalKey> {
+        self.issuer.key().external()
+    }
+
+    /// Checks that the CA can sign now.
+    ///
+    /// # Errors
+    /// Fails with [`Error::Signer`].
+    pub fn check_signer(&self) -> Result<(), Error> {
+        self.issuer.key().sign(PROBE).map(drop).map_err(|error| self.failure(error))
+    }
+
+    /// Issues a leaf certificate for a key that this node already has.
+    pub(crate) fn certify(
+        &self,
+        key: &PrivateKey,
+        leaf: &Leaf,
+        span: Validity,
+        serial: [u8; 16],
+    ) -> Result<String, Error> {
+        let pair = KeyPair::from_pem(key.expose_pem()).map_err(|_| Error::BadPem { what: "private key" })?;
+        Ok(params(leaf, span, serial)?.signed_by(&pair, &self.issuer).map_err(|error| self.failure(error))?.pem())
+    }
+
+    fn failure(&self, error: rcgen::Error) -> Error {
+        self.issuer.key().error(error)
+    }
+
     /// Issues a leaf certificate with a new ECDSA P-256 key. The serial must be random and unique. A validity period in
     /// the past is allowed.
     ///
@@ -143,7 +212,7 @@ impl Authority {
     pub fn issue(&self, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<IssuedCert, Error> {
         let params = params(leaf, validity, serial)?;
         let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(Error::Issue)?;
-        let certificate = params.signed_by(&pair, &self.issuer).map_err(Error::Issue)?;
+        let certificate = params.signed_by(&pair, &self.issuer).map_err(|error| self.failure(error))?;
         Ok(IssuedCert { certificate_pem: certificate.pem(), key: PrivateKey::from_pem(pair.serialize_pem())? })
     }
 
@@ -155,7 +224,8 @@ impl Authority {
     /// like [`Authority::issue`].
     pub fn sign(&self, request: &str, leaf: &Leaf, validity: Validity, serial: [u8; 16]) -> Result<String, Error> {
         let key = request::public_key(request)?;
-        let certificate = params(leaf, validity, serial)?.signed_by(&key, &self.issuer).map_err(Error::Issue)?;
+        let certificate =
+            params(leaf, validity, serial)?.signed_by(&key, &self.issuer).map_err(|error| self.failure(error))?;
         Ok(certificate.pem())
     }
 
@@ -195,7 +265,7 @@ impl Authority {
                 .collect(),
             key_identifier_method: KeyIdMethod::Sha256,
         };
-        list.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(Error::Issue)
+        list.signed_by(&self.issuer).and_then(|list| list.pem()).map_err(|error| self.failure(error))
     }
 }
 

@@ -6,9 +6,14 @@
 //! Existing clients trust only an old CA, so it stays until it is retired. Cross-signing would not work with all TLS
 //! libraries, because the CA forbids intermediates.
 
-use rcgen::KeyPair;
+use std::sync::Arc;
+
+use rcgen::PublicKeyData;
+
+use bascule_keyring::signer::ExternalKey;
 
 use crate::authority::Authority;
+use crate::authority_key::{AuthorityKey, Signer};
 use crate::error::Error;
 use crate::secret::PrivateKey;
 use crate::{inventory, pem};
@@ -21,6 +26,7 @@ pub struct AuthoritySet {
     active: usize,
     /// Certificates without a key, which an operator has added to the bundle.
     foreign: String,
+    signer: Option<Arc<dyn Signer>>,
 }
 
 impl AuthoritySet {
@@ -31,19 +37,38 @@ impl AuthoritySet {
     pub fn parse(certificates: &str, keys: &PrivateKey) -> Result<Self, Error> {
         inventory::public_key(certificates)?;
         let keys = pem::blocks(keys.expose_pem());
-        let pairs: Result<Vec<_>, _> = keys.iter().map(|key| KeyPair::from_pem(key)).collect();
-        let pairs = pairs.map_err(|_| Error::BadPem { what: "private key" })?;
+        let pairs = keys.iter().map(|key| AuthorityKey::parse(key, None)).collect::<Result<Vec<_>, _>>()?;
         let (mut own, mut active, mut foreign) = (Vec::new(), None, String::new());
         for certificate in pem::blocks(certificates) {
             let public = inventory::public_key(certificate).unwrap_or_default();
-            let Some(position) = pairs.iter().position(|pair| pair.public_key_raw() == public) else {
+            let Some(position) = pairs.iter().position(|pair| pair.der_bytes() == public) else {
                 foreign.push_str(certificate);
                 continue;
             };
             active = active.or((position == 0).then_some(own.len()));
             own.push((certificate.to_owned(), PrivateKey::from_pem(keys[position].to_owned())?));
         }
-        Ok(Self { own, active: active.ok_or(Error::KeyMismatch)?, foreign })
+        Ok(Self { own, active: active.ok_or(Error::KeyMismatch)?, foreign, signer: None })
+    }
+
+    /// Lets the CAs whose keys are references sign.
+    #[must_use]
+    pub fn with_signer(self, signer: Arc<dyn Signer>) -> Self {
+        Self { signer: Some(signer), ..self }
+    }
+
+    /// Returns each CA's certificate with its key at a signer, if it has one, newest first.
+    pub fn external_keys(&self) -> impl Iterator<Item = (&str, Option<ExternalKey>)> {
+        let external = |key: &PrivateKey| AuthorityKey::parse(key.expose_pem(), None).ok()?.external().cloned();
+        self.own.iter().map(move |(certificate, key)| (certificate.as_str(), external(key)))
+    }
+
+    /// Whether `error` comes from a signer that the newest CA does not use. Such a signer may be lost for good, so it
+    /// must not hold up the move away from it.
+    #[must_use]
+    pub fn can_do_without(&self, authority: &Authority, error: &Error) -> bool {
+        let newest = self.external_keys().next().and_then(|(_, key)| key).map(|key| key.provider);
+        matches!(error, Error::Signer(_)) && authority.external_key().map(|key| &key.provider) != newest.as_ref()
     }
 
     /// Returns the bundle that clients trust and are verified with.
@@ -73,13 +98,16 @@ impl AuthoritySet {
     /// Fails like [`Authority::from_pem`].
     pub fn active(&self, now_unix_s: i64) -> Result<Authority, Error> {
         let (certificate, key) = &self.own[self.active];
-        Authority::from_pem(certificate, key.clone(), now_unix_s)
+        Authority::load(certificate, key.clone(), self.signer.clone(), now_unix_s)
     }
 
     /// Returns the CAs that are valid now, newest first.
     #[must_use]
     pub fn valid(&self, now_unix_s: i64) -> Vec<Authority> {
-        let all = self.own.iter().map(|(certificate, key)| Authority::from_pem(certificate, key.clone(), now_unix_s));
+        let all = self
+            .own
+            .iter()
+            .map(|(certificate, key)| Authority::load(certificate, key.clone(), self.signer.clone(), now_unix_s));
         all.flatten().collect()
     }
 

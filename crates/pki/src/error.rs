@@ -148,6 +148,9 @@ pub enum Error {
     /// A certificate or revocation list could not be generated.
     #[error("cannot issue the certificate or revocation list")]
     Issue(#[source] rcgen::Error),
+    /// The provider that holds the CA's key did not sign.
+    #[error("{0}")]
+    Signer(String),
     /// The TLS library rejected the certificates or key.
     #[error("invalid TLS configuration")]
     Tls(#[source] rustls::Error),

@@ -105,6 +105,16 @@ pub fn crl_periods(pem: &str) -> Result<Vec<(i64, i64)>, Error> {
     Ok(periods)
 }
 
+/// Returns the revocation list of a CA among several in a PEM string.
+#[must_use]
+pub fn crl_of<'a>(lists: &'a str, authority_pem: &str) -> Option<&'a str> {
+    let name = subject_der(authority_pem).ok()?;
+    crate::pem::blocks(lists).into_iter().find(|block| {
+        let Ok(der) = CertificateRevocationListDer::from_pem_slice(block.as_bytes()) else { return false };
+        CertificateRevocationList::from_der(der.as_ref()).is_ok_and(|(_, list)| list.issuer().as_raw() == name)
+    })
+}
+
 /// The issuer, serial number and identity of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Issuance {

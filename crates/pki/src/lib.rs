@@ -8,6 +8,7 @@
 
 pub mod authority;
 mod authority_hints;
+pub mod authority_key;
 pub mod authority_set;
 pub mod client;
 mod delegation;

@@ -31,7 +31,7 @@ pub const TOKEN_MEMBERS_MAX_COUNT: usize = 16;
 pub const ADDRESS_MAX_BYTES: usize = 255;
 /// How long before it is issued a link certificate is valid, because the clocks of two regions may differ.
 pub const LINK_BACKDATE_SECONDS: i64 = 86_400;
-/// How long a link certificate is valid. It never reaches a disk.
+/// How long a link certificate is valid.
 pub const LINK_VALID_SECONDS: i64 = 365 * 86_400;
 /// Largest CA certificate of a linked cluster.
 pub const LINK_AUTHORITY_MAX_BYTES: usize = 2_048;

@@ -13,6 +13,7 @@
 //! any client which regions are linked.
 
 mod handshake;
+mod stored;
 
 use std::sync::Arc;
 
@@ -34,6 +35,7 @@ use crate::client::tls13_only;
 use crate::error::Error;
 use crate::limits::{LINK_AUTHORITY_MAX_BYTES, LINK_BACKDATE_SECONDS, LINK_VALID_SECONDS};
 use crate::material::{certificates, now_unix_s, provider};
+use crate::secret::PrivateKey;
 use crate::stream::{TlsStream, buffered, unbuffered};
 use crate::{inventory, peering, server};
 use handshake::Handshake;
@@ -169,17 +171,26 @@ impl LinkTls {
     }
 
     fn issue_from(&self, authority: &Authority, now: i64, serial: [u8; 16]) -> Result<OwnCertificate, Error> {
+        let (leaf, validity) = self.leaf(now);
+        let issued = authority.issue(&leaf, validity, serial)?;
+        Self::own_certificate(authority, &issued.certificate_pem, &issued.key)
+    }
+
+    fn leaf(&self, now: i64) -> (Leaf, Validity) {
         let region = Some(format!("{}{REGION_SUFFIX}", self.region)).filter(|name| authority::is_server_name(name));
         let leaf = Leaf::Server(std::iter::once(link_name(self.cluster)).chain(region).collect());
         let validity = Validity {
             not_before_unix_s: (now - LINK_BACKDATE_SECONDS).max(0),
             not_after_unix_s: now + LINK_VALID_SECONDS,
         };
-        let issued = authority.issue(&leaf, validity, serial)?;
+        (leaf, validity)
+    }
+
+    fn own_certificate(authority: &Authority, certificate: &str, key: &PrivateKey) -> Result<OwnCertificate, Error> {
         // The chain includes the CA, because a sender does not know it before the pairing.
-        let chain = certificates(&[issued.certificate_pem.as_str(), authority.certificate_pem()].concat(), "chain")?;
+        let chain = certificates(&[certificate, authority.certificate_pem()].concat(), "chain")?;
         let ca = chain.last().map(|ca| Arc::<[u8]>::from(&ca[..])).ok_or(Error::Empty { what: "chain" })?;
-        let key = CertifiedKey::from_der(chain, issued.key.der()?, &provider()).map_err(Error::Tls)?;
+        let key = CertifiedKey::from_der(chain, key.der()?, &provider()).map_err(Error::Tls)?;
         Ok(OwnCertificate { ca, ca_name: inventory::subject_der(authority.certificate_pem())?, key: Arc::new(key) })
     }
 

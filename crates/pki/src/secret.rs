@@ -20,6 +20,7 @@ use crate::inventory;
 use crate::limits::{KEY_FILE_MODE_BITS, PEM_FILE_MAX_BYTES};
 
 /// A private key as PEM (PKCS#8, SEC1 or PKCS#1). It never appears in `Debug` output or errors, and is zeroed on drop.
+/// For a CA, it may instead be a [reference](crate::authority_key) to a key at a signer.
 #[derive(Clone)]
 pub struct PrivateKey {
     pem: Zeroizing<String>,
@@ -32,7 +33,9 @@ impl PrivateKey {
     /// Fails if the input contains no private key.
     pub fn from_pem(pem: String) -> Result<Self, Error> {
         let key = Self { pem: Zeroizing::new(pem) };
-        key.der()?;
+        if !key.pem.starts_with(crate::authority_key::BEGIN) {
+            key.der()?;
+        }
         Ok(key)
     }
 

@@ -3,6 +3,8 @@
 //! Each key has its label as its description and as a tag. If the response to a creation is lost, an unused key can
 //! remain. The node then logs that key's label, and gives its second attempt the suffix `-2`.
 
+mod signing;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -119,6 +121,10 @@ impl AwsKms {
 }
 
 impl Backend for AwsKms {
+    fn signing(&self) -> Option<&dyn crate::signing::Signing> {
+        Some(self)
+    }
+
     fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
         Box::pin(async move {
             let was_uncertain = AtomicBool::new(false);

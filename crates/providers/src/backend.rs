@@ -7,6 +7,8 @@ use bascule_keyring::provider::{KeyContext, WrappedKey};
 use bascule_keyring::secret::Secret;
 use bascule_model::ambient::PortFuture;
 
+use crate::signing::Signing;
+
 /// A service or device that holds keys. `key` is a value that `create` returned.
 pub(crate) trait Backend: Send + Sync {
     /// Creates a key labelled `name`, and returns the provider's identifier for it.
@@ -14,6 +16,10 @@ pub(crate) trait Backend: Send + Sync {
     fn wrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, secret: &'a Secret) -> StoreFuture<'a, WrappedKey>;
     fn unwrap<'a>(&'a self, key: &'a str, context: &'a KeyContext, wrapped: &'a WrappedKey) -> StoreFuture<'a, Secret>;
     fn destroy<'a>(&'a self, key: &'a str) -> StoreFuture<'a, Destruction>;
+    /// Returns the provider as a signer, if it can sign.
+    fn signing(&self) -> Option<&dyn Signing> {
+        None
+    }
     /// Removes what `destroy` left behind. Providers that can repeat it without a marker leave nothing.
     fn remove_marker<'a>(&'a self, _key: &'a str) -> StoreFuture<'a, ()> {
         Box::pin(std::future::ready(Ok(())))

@@ -1,7 +1,7 @@
 //! Providers of customer-managed keys: local files, AWS KMS, Vault Transit and PKCS#11.
 //!
 //! In: the operator's provider file; data keys to wrap or unwrap; key files from other members.
-//! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`; the keys of a node's seal.
+//! Out: the `KeyStores` and `KeyFiles` ports of `bascule_keyring::key_store`; the keys of a node's seal; signatures.
 //! Never: uses a key of another account, sends credentials to a server that the operator has not named, caches a key, or
 //! accepts a key file again after it was destroyed.
 //!
@@ -24,5 +24,6 @@ mod pkcs11_module;
 pub mod registry;
 mod retry;
 pub mod sealing;
+pub mod signing;
 pub mod transfer;
 mod vault;

@@ -31,6 +31,8 @@ pub(crate) const MODULE_PAUSE_MS: u64 = 500;
 pub(crate) const MODULE_PAUSE_FACTOR: u64 = 10;
 /// How long such a restart waits for the calls in progress.
 pub(crate) const MODULE_WAIT_LIMIT_MS: u64 = 200;
+/// How long calls to a signer fail at once after it was unavailable, so that a series of them waits for one timeout.
+pub(crate) const SIGNER_PAUSE_MS: u64 = 3_000;
 /// Maximum concurrent requests per provider and node.
 pub(crate) const PROVIDER_LIMIT_CALLS: usize = 16;
 /// Maximum number of external providers.

@@ -1,5 +1,7 @@
 //! The provider for hardware security modules. A wrapped key is a 12-byte nonce and an AES-GCM ciphertext.
 
+mod signing;
+
 use std::sync::Arc;
 
 use cryptoki::context::Pkcs11;
@@ -227,6 +229,10 @@ impl NamedKeys for Hsm {
 }
 
 impl Backend for Hsm {
+    fn signing(&self) -> Option<&dyn crate::signing::Signing> {
+        Some(self)
+    }
+
     fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
         Box::pin(async move { self.add(name).await.map(|()| name.to_owned()) })
     }

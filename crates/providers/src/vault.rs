@@ -1,6 +1,7 @@
 //! The provider for the Transit secrets engine of Vault.
 
 mod session;
+mod signing;
 
 use std::sync::Arc;
 
@@ -228,6 +229,10 @@ impl NamedKeys for Vault {
 }
 
 impl Backend for Vault {
+    fn signing(&self) -> Option<&dyn crate::signing::Signing> {
+        Some(self)
+    }
+
     fn create<'a>(&'a self, name: &'a str) -> StoreFuture<'a, String> {
         Box::pin(async move { self.add(name).await.map(|()| name.to_owned()) })
     }

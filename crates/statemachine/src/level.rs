@@ -223,6 +223,8 @@ pub enum Feature {
     ShortArns,
     /// The removal of one node of three.
     ShrinkBelowThree,
+    /// The keys of the CA and of role tokens can be at an external provider.
+    Signers,
     /// Logouts from the console are stored in the control state.
     StoredLogouts,
     /// Tags on queues and policies.
@@ -315,6 +317,7 @@ impl Feature {
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,
+            Self::Signers => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

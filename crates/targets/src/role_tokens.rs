@@ -1,7 +1,7 @@
 //! Issues the OpenID Connect tokens with which a target is invoked as its role.
 //!
 //! In: a target and an audience; the signing keys from the view.
-//! Out: a new token for each request; the public keys; the command that adds a key.
+//! Out: a new token for each request, or with a signer for each minute; the public keys; the command that adds a key.
 //! Never: a token for a role that may not invoke the target, or a private key that is stored or sent unwrapped.
 //!
 //! The default is ES256. AWS and the common libraries accept it, and signing is cheap enough for a new token in each
@@ -12,6 +12,7 @@
 //! was authorized.
 
 pub mod documents;
+mod recent;
 pub mod rotation;
 pub mod schedule;
 
@@ -21,17 +22,18 @@ use bytes::Bytes;
 use serde_json::json;
 
 use bascule_authz::target_authz::{self, DeliveryPermission};
-use bascule_keyring::provider::{KeyProvider, WrappedKey};
+use bascule_keyring::key_store::StoreError;
+use bascule_keyring::provider::WrappedKey;
 use bascule_keyring::secret::KeyId;
 pub use bascule_keyring::token_key::Algorithm;
 use bascule_keyring::token_key::{TokenKey, WrappedTokenKey};
-use bascule_model::ambient::{Clock, Entropy, PortFuture};
+use bascule_model::ambient::{Clock, PortFuture};
 use bascule_model::connection::Secret;
 use bascule_model::fault::Fault;
 use bascule_model::id::ClusterId;
 use bascule_statemachine::codec;
+use bascule_statemachine::codec::control::Command;
 use bascule_statemachine::codec::control::token_keys::{KIND, NAME, StoredTokenKey, TokenKeys};
-use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
@@ -42,6 +44,8 @@ use crate::authorization;
 use crate::code::DeadLetterCode;
 use crate::limits::{ROLE_TOKEN_EARLY_SECONDS, ROLE_TOKEN_LIFETIME_SECONDS};
 use crate::outcome::AttemptOutcome;
+use crate::role_tokens::recent::RecentTokens;
+use crate::role_tokens::rotation::KeyMaker;
 use crate::tokens::RoleTokens;
 
 /// The message for a node without an issuer.
@@ -57,6 +61,9 @@ pub enum KeysError {
     /// A problem of this node or the cluster, which may be temporary.
     #[error("the keys of role tokens are not available: {0}")]
     Unavailable(String),
+    /// The provider that holds the key failed.
+    #[error(transparent)]
+    Signer(StoreError),
 }
 
 fn unavailable(why: impl ToString) -> KeysError {
@@ -67,14 +74,12 @@ fn unavailable(why: impl ToString) -> KeysError {
 pub struct IssuerPorts {
     /// Provides the current view.
     pub views: Arc<ViewStore>,
-    /// Wraps the private keys. It must not block.
-    pub root: Arc<dyn KeyProvider>,
+    /// Makes keys, and has what opens them.
+    pub keys: KeyMaker,
     /// Stores the first key.
     pub propose: Arc<dyn Propose>,
     /// Time.
     pub clock: Arc<dyn Clock>,
-    /// Randomness.
-    pub entropy: Arc<dyn Entropy>,
 }
 
 /// A node's issuer of role tokens.
@@ -83,8 +88,10 @@ pub struct TokenIssuer {
     ports: IssuerPorts,
     /// The key that signed last.
     unwrapped: parking_lot::Mutex<Option<Arc<TokenKey>>>,
-    /// Held while the first key is stored, so that a burst of requests makes one proposal.
-    creating: tokio::sync::Mutex<()>,
+    recent: RecentTokens,
+    /// Held while the first key is stored, so that a burst of requests makes one proposal. It keeps the key for
+    /// the next attempt, so that requests without a login cannot fill a signer with keys.
+    creating: tokio::sync::Mutex<Option<StoredTokenKey>>,
 }
 
 /// Returns the stored keys and the control index of their last change, which is zero if there are none.
@@ -105,7 +112,13 @@ impl TokenIssuer {
     /// Creates the issuer with this URL, which [`documents::check_url`] has accepted.
     #[must_use]
     pub fn new(url: String, ports: IssuerPorts) -> Self {
-        Self { url, ports, unwrapped: parking_lot::Mutex::default(), creating: tokio::sync::Mutex::default() }
+        Self {
+            url,
+            ports,
+            unwrapped: parking_lot::Mutex::default(),
+            recent: RecentTokens::default(),
+            creating: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Returns the `iss` of its tokens.
@@ -129,10 +142,16 @@ impl TokenIssuer {
     }
 
     async fn create_first(&self) -> Result<Vec<StoredTokenKey>, KeysError> {
-        let _creating = self.creating.lock().await;
+        let mut candidate = self.creating.lock().await;
         let mut view = self.ports.views.current();
         if stored_keys(&view)?.0.is_empty() {
-            let (account, kind) = (cluster(&view)?.scope.account().number(), Some(self.rotation(&view, None, None)?));
+            let signer = rotation::signer(&view);
+            let key = match candidate.take().filter(|key| !signer.is_empty() && key.signer == signer) {
+                Some(key) => key,
+                None => self.ports.keys.make(&view, signer, None).await?,
+            };
+            let kind = rotation::add_key(&view, candidate.insert(key).clone(), None, self.ports.clock.wall())?;
+            let (account, kind) = (cluster(&view)?.scope.account().number(), Some(kind));
             let command = Command { account, kind, ..Command::default() };
             let change = ControlChange { command, record: Bytes::new(), only_in_term: None };
             // The command is refused if another node was faster. That node's key is then in the view.
@@ -143,19 +162,17 @@ impl TokenIssuer {
         if keys.is_empty() { Err(unavailable("the first key is not stored yet; try again")) } else { Ok(keys) }
     }
 
-    /// Builds the command that adds a key, which signs after `delay_ms`. Without a delay, it replaces all keys at once.
-    /// Without an algorithm, the key gets that of the newest one.
-    ///
-    /// # Errors
-    /// Fails if too many keys would be published, or if no key can be generated.
-    pub fn rotation(
-        &self,
-        view: &View,
-        delay_ms: Option<u64>,
-        algorithm: Option<Algorithm>,
-    ) -> Result<Kind, KeysError> {
-        let IssuerPorts { root, clock, entropy, .. } = &self.ports;
-        rotation::add_key(view, (delay_ms, algorithm), &**root, clock.wall(), &**entropy)
+    /// Returns what makes new keys.
+    #[must_use]
+    pub const fn key_maker(&self) -> &KeyMaker {
+        &self.ports.keys
+    }
+
+    async fn sign(&self, view: &View, stored: &StoredTokenKey, message: &[u8]) -> Result<Vec<u8>, KeysError> {
+        match documents::external(stored) {
+            Some(key) => self.ports.keys.signers.sign(&key, message).await.map_err(KeysError::Signer),
+            None => self.open(cluster(view)?.id, stored)?.sign(message).map_err(unavailable),
+        }
     }
 
     fn open(&self, cluster: ClusterId, stored: &StoredTokenKey) -> Result<Arc<TokenKey>, KeysError> {
@@ -166,7 +183,7 @@ impl TokenIssuer {
         let parts = KeyId::from_slice(&stored.key_id).zip(WrappedKey::new(stored.wrapped.to_vec()));
         let (id, wrapped) = parts.ok_or_else(|| unavailable("the signing key is malformed"))?;
         let (public, rsa_private) = (stored.public.to_vec(), stored.rsa_private.to_vec());
-        let key = WrappedTokenKey { id, public, wrapped, rsa_private }.open(cluster, &*self.ports.root);
+        let key = WrappedTokenKey { id, public, wrapped, rsa_private }.open(cluster, &*self.ports.keys.root);
         Ok(Arc::clone(unwrapped.insert(Arc::new(key.map_err(unavailable)?))))
     }
 
@@ -184,7 +201,8 @@ impl TokenIssuer {
         }
         let role = target_authz::authorize_token(&view, lane, audience, now).map_err(|no| denied(no.public_reason))?;
         let rule = target_authz::rule_arn(&view, lane).ok_or(AttemptOutcome::Cancelled)?;
-        let (id, seconds) = (KeyId::generate(&*self.ports.entropy).map_err(AttemptOutcome::internal)?, now.0 / 1_000);
+        let (id, seconds) =
+            (KeyId::generate(&*self.ports.keys.entropy).map_err(AttemptOutcome::internal)?, now.0 / 1_000);
         let claims = json!({
             "iss": self.url,
             "sub": role,
@@ -199,8 +217,26 @@ impl TokenIssuer {
             "target": lane.target.arn.to_string(),
         });
         let stored = keys.get(schedule::signing(&keys, now)).ok_or_else(|| unavailable("no key is stored"));
-        let key = stored.and_then(|stored| self.open(cluster(&view)?.id, stored)).map_err(AttemptOutcome::internal)?;
-        documents::token(&key, &claims).map_err(AttemptOutcome::internal)
+        let stored = stored.map_err(AttemptOutcome::internal)?;
+        let (content, boot) = (recent::content(stored, &claims), self.ports.clock.boot());
+        if let Some(token) = content.as_ref().and_then(|content| self.recent.get(content, boot)) {
+            return Ok(token);
+        }
+        let signed = documents::signing_input(stored, &claims);
+        match self.sign(&view, stored, signed.as_bytes()).await {
+            Ok(signature) => {
+                let token = documents::token(&signed, &signature);
+                if let Some(content) = content {
+                    self.recent.keep(content, token.clone(), boot);
+                }
+                Ok(token)
+            }
+            // The node logs an outage once, and reports it in the cluster's status.
+            Err(KeysError::Signer(_)) => {
+                Err(AttemptOutcome::postponed("the cluster's signer does not sign role tokens now"))
+            }
+            Err(error) => Err(AttemptOutcome::internal(error)),
+        }
     }
 }
 

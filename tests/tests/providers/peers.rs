@@ -187,7 +187,10 @@ impl Peer {
         until("moto starts", 4 * WAIT_TIMEOUT, ready).await?;
         iam("CreateUser").await?;
         let actions = ["CreateKey", "TagResource", "Encrypt", "Decrypt", "DescribeKey", "ScheduleKeyDeletion"]
-            .map(|name| format!("kms:{name}"));
+            .into_iter()
+            .chain(["GetPublicKey", "Sign"])
+            .map(|name| format!("kms:{name}"))
+            .collect::<Vec<_>>();
         let policy = json!({ "Version": "2012-10-17", "Statement": [{ "Effect": "Allow", "Action": actions, "Resource": "*" }] });
         iam(&format!("PutUserPolicy&PolicyName=p&PolicyDocument={policy}")).await?;
         let key = iam("CreateAccessKey").await?;

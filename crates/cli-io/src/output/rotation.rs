@@ -13,6 +13,12 @@ pub fn status(status: &DescribeRotationResponse) -> CommandOutput {
         "root key {}: your saved copy of `keys.root` must contain this id, unless you have a recovery key",
         status.root_key_id
     )];
+    if status.signer.is_some() || status.authorities.iter().any(|it| it.signer.is_some()) {
+        lines.extend(status.authorities.iter().map(|it| match it.signer.as_ref().zip(it.signer_key.as_ref()) {
+            Some((signer, key)) => format!("the key of `{}` is at the signer `{signer}`: {key}", it.subject),
+            None => format!("the key of `{}` is on the nodes", it.subject),
+        }));
+    }
     let changes_key = status.remaining_steps().any(|step| step == RotationStep::ActivateRootKey);
     if changes_key || !status.leaving_node_ids.is_empty() {
         lines

@@ -73,10 +73,10 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 }
 
 fn table(keys: &[RoleTokenKey]) -> OutputBlock {
-    whole_rows(
-        &Record::all(keys),
-        &[("KEY", "KeyId"), ("STATE", "State"), ("SIGNS FROM", "SigningTime"), ("ALGORITHM", "Algorithm")],
-    )
+    let mut columns =
+        vec![("KEY", "KeyId"), ("STATE", "State"), ("SIGNS FROM", "SigningTime"), ("ALGORITHM", "Algorithm")];
+    columns.extend(keys.iter().any(|key| key.signer.is_some()).then_some(("SIGNER", "Signer")));
+    whole_rows(&Record::all(keys), &columns)
 }
 
 fn export(issuer: &DescribeRoleTokenIssuerResponse, folder: &Path) -> Result<CliOutcome, Error> {

@@ -239,7 +239,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let mut reading = SettingsReader { values };
     let node = reading.node();
     let (sealing, recovery_key) = reading.sealing();
-    let (tls, admin_token_file) = (reading.tls(&sealing), reading.maybe_path("listen.admin_token_file"));
+    let (mut tls, admin_token_file) = (reading.tls(&sealing), reading.maybe_path("listen.admin_token_file"));
     let (listen, proxies) = (reading.listen(tls.admin.is_some() && admin_token_file.is_some()), reading.proxies());
     let (peers, console) = (reading.peers(listen.peer), reading.console(listen.console));
     let root_key = reading.path("keys.root");
@@ -253,6 +253,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
     let data = node.as_ref().map(|node| node.data.as_path());
     let (audit, backup, limits) = (reading.audit(data), reading.backup(data), reading.limits());
     let (delivery, proxy, kubernetes) = (reading.delivery(), reading.proxy(), reading.kubernetes());
+    (tls.signers.providers, tls.signers.proxy) = (key_providers.clone(), proxy.clone());
     let (log, sandbox) = (reading.log(), reading.sandbox());
     let (timing, otlp) = (reading.timing(), reading.otlp());
     let start_limit = Duration::from_millis(reading.count("raft.start_limit_ms"));

@@ -11,6 +11,7 @@ use bascule_pki::spiffe::SpiffeId;
 use crate::config::ValueSource;
 use crate::config::reader::SettingsReader;
 use crate::config::seal::SealConfig;
+use crate::config::signers::NodeSigners;
 
 /// The `[tls]` section.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct TlsConfig {
     pub admin: Option<CertificateFiles>,
     /// Reads and writes the keys in the directory.
     pub seal: Seal,
+    /// Signs for the CAs whose keys are at a provider.
+    pub signers: NodeSigners,
     /// Revocation lists.
     pub crls: Vec<PathBuf>,
     /// SPIFFE ids of the first administrator. If empty, the default operator id is used.
@@ -80,6 +83,7 @@ impl SettingsReader {
             console: self.certificate("tls.console_certificate", "tls.console_key"),
             admin: self.certificate("tls.admin_certificate", "tls.admin_key"),
             seal: if sealing.wanted().is_some() { Seal::closed() } else { Seal::default() },
+            signers: NodeSigners::default(),
             crls: self.paths("tls.crls"),
             operators: self.operators(external),
             names,

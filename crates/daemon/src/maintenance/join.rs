@@ -178,8 +178,15 @@ impl NodeCredentials {
         let clock: Arc<dyn Clock> = Arc::new(System);
         let authority_key = PrivateKey::from_pem(answer.authority_key)?;
         let now_unix_s = i64::try_from(clock.wall().0 / 1_000).unwrap_or(i64::MAX);
-        let authority = AuthoritySet::parse(&answer.authority, &authority_key)?;
-        authority.active(now_unix_s)?;
+        let authority =
+            AuthoritySet::parse(&answer.authority, &authority_key)?.with_signer(Arc::new(settings.tls.signers.clone()));
+        authority.active(now_unix_s)?.check_signer().map_err(|error| Error::NotAdmitted {
+            why: format!(
+                "this node needs the cluster's signer, but {error}. Correct that, run `bascule cluster remove {}`, and \
+                 join with a new token",
+                identity.node.0
+            ),
+        })?;
         let facts = inventory::parse_pem(&answer.certificate)?;
         let own = node::spiffe_id(token.cluster(), identity.node)?;
         if facts.len() != 1 || facts[0].uris != [own.as_str()] {

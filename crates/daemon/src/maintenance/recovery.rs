@@ -40,8 +40,8 @@ pub fn run(settings: &Settings, is_confirmed: bool) -> Result<String, Error> {
     removal::check(folder.path()).map_err(|error| refused(error.chain()))?;
     check_user(folder.path())?;
     let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
-    CertIssuer::open(&settings.tls, &System, &System).map_err(|error| {
-        refused(format!("it must replace the cluster CA, but {}. Put `authority.key` back", error.chain()))
+    CertIssuer::open(&settings.tls, &System, &System).and_then(|issuer| issuer.check_signer()).map_err(|error| {
+        refused(format!("it must replace the cluster CA, but {}", error.with_file_advice(". Put `authority.key` back")))
     })?;
     let mut report = match unfinished(folder.path())? {
         Some(report) => report,

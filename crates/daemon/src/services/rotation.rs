@@ -6,8 +6,9 @@
 
 pub mod files;
 mod metrics;
+mod signer_watch;
+mod token_keys;
 
-use std::fmt::Display;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -20,7 +21,6 @@ use bascule_keyring::key_store::{Destruction, KeyFiles, SecretBytes};
 use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::secret::KeyId;
 use bascule_model::ambient::{Spawn, TaskKind};
-use bascule_model::time::Millis;
 use bascule_replication::groups::Groups;
 use bascule_replication::transport::limits::{RECHECK_INTERVAL_MS, REPLACED_GRACE_MS};
 use bascule_routing::keys::{root_rewrap, rotation as data_keys};
@@ -28,11 +28,11 @@ use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_statemachine::codec::control::rotation::{
     Rotate, RotationAction, RotationReport, RotationState, RotationStep, StepPreparation,
 };
+use bascule_statemachine::codec::control::token_keys::StoredTokenKey;
 use bascule_statemachine::codec::control::{Command, Kind};
 use bascule_statemachine::control::reply::Outcome;
-use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{ControlChange, Propose};
-use bascule_targets::role_tokens::{KeysError, rotation as token_keys, stored_keys};
+use bascule_targets::role_tokens::rotation::{is_exposed, is_misplaced, signer};
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
@@ -40,6 +40,7 @@ use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
 
 use files::RotatedFiles;
+use signer_watch::SignerWatch;
 
 /// The pause between looks at the view while a rotation makes progress.
 const BUSY_POLL_MS: u64 = 100;
@@ -63,9 +64,11 @@ pub fn start(
     spawn: Arc<dyn Spawn>,
 ) {
     metrics::watch(meter, services);
+    let files = Arc::new(files);
     let worker = RotationWorker {
         report: RotationReport { node: files.node.0, ..RotationReport::default() },
-        files: Arc::new(files),
+        signer_watch: SignerWatch::start(&files, &services.view_store, meter, &spawn),
+        files,
         transfer: Arc::clone(&bootstrap.key_providers.files),
         crypto: Arc::clone(&bootstrap.payload_crypto),
         groups: Arc::downgrade(&services.groups),
@@ -73,6 +76,7 @@ pub fn start(
         account: bootstrap.identity.scope.account().number(),
         spawn: Arc::clone(&spawn),
         candidate: None,
+        token_candidate: tokio::sync::Mutex::default(),
     };
     spawn.spawn(TaskKind::Maintenance, Box::pin(worker.run()));
 }
@@ -88,6 +92,9 @@ struct RotationWorker {
     report: RotationReport,
     /// The key that this node has generated for the current step. Retries reuse it, so that they leave no more files.
     candidate: Option<(StepPreparation, SecretBytes)>,
+    /// The same for a key of role tokens at a signer, with its step.
+    token_candidate: tokio::sync::Mutex<Option<(u64, StoredTokenKey)>>,
+    signer_watch: Arc<SignerWatch>,
 }
 
 impl RotationWorker {
@@ -116,7 +123,7 @@ impl RotationWorker {
         let (view, node) = (self.view_store.current(), self.files.node);
         let old_clients = self.files.status.old_clients();
         let Some(state) = view.cluster.as_ref().map(|cluster| &cluster.rotation) else { return false };
-        if state.step_at == 0 || !view.members.may_be_member(node) {
+        if (state.step_at == 0 && state.signer.is_empty()) || !view.members.may_be_member(node) {
             return false;
         }
         let outdated = self.candidate.take_if(|(candidate, _)| candidate.step_at != state.step_at);
@@ -126,8 +133,15 @@ impl RotationWorker {
         }
         let stored = state.report_of(node.0);
         let finished = self.report.finished_step_at.max(stored.map_or(0, |report| report.finished_step_at));
-        let mut report =
-            RotationReport { node: node.0, finished_step_at: finished, problem: String::new(), old_clients };
+        let reported = || stored.map(|report| report.signer_problem.clone()).unwrap_or_default();
+        let signer_problem = self.signer_watch.problem(&self.files, &view).unwrap_or_else(reported);
+        let mut report = RotationReport {
+            node: node.0,
+            finished_step_at: finished,
+            problem: String::new(),
+            old_clients,
+            signer_problem,
+        };
         if let Some(step) = state.step().filter(|_| finished != state.step_at) {
             if step.needs_preparation() && state.prepared.is_none() {
                 report.problem = self.prepare(step, state.step_at, &view).await.err().unwrap_or_default();
@@ -153,9 +167,13 @@ impl RotationWorker {
         state.step().is_some() && self.report.problem.is_empty()
     }
 
+    fn is_leader(&self) -> bool {
+        self.groups.upgrade().and_then(|groups| groups.control_leader()) == Some(self.files.node)
+    }
+
     /// Prepares a step, if this node leads the control group.
     async fn prepare(&mut self, step: RotationStep, step_at: u64, view: &View) -> Result<(), String> {
-        if self.groups.upgrade().and_then(|groups| groups.control_leader()) != Some(self.files.node) {
+        if !self.is_leader() {
             return Ok(());
         }
         if step == RotationStep::ReplaceDataKeys {
@@ -166,7 +184,13 @@ impl RotationWorker {
         }
         let candidate = match self.candidate.take() {
             Some(candidate) => candidate,
-            None => self.blocking(move |files| generate(files, step, step_at).map_err(|error| error.chain())).await?,
+            None => {
+                let signer = signer(view).to_owned();
+                self.blocking(move |files| {
+                    generate(files, step, step_at, &signer).map_err(|error| error.with_file_advice(""))
+                })
+                .await?
+            }
         };
         let (prepared, content) = self.candidate.insert(candidate).clone();
         self.transfer
@@ -195,6 +219,7 @@ impl RotationWorker {
             }
             RotationStep::RestrictPeers => {
                 self.blocking(|files| files.change_certificates(|issuer, _| issuer.restrict_peers())).await?;
+                self.replace_token_key(state.step_at, is_misplaced).await?;
                 wait_for_connections(view, 2 * RECHECK_INTERVAL_MS).await;
             }
             RotationStep::DistributeRootKey => {
@@ -209,8 +234,7 @@ impl RotationWorker {
             }
             RotationStep::ReplaceDataKeys => {
                 if state.removed_node != 0 {
-                    let (root, entropy) = (&*self.files.keys.root, &*self.files.env.entropy);
-                    self.change_token_keys(|view, now| token_keys::after_removal(view, root, now, entropy)).await?;
+                    self.replace_token_key(state.step_at, |view| is_exposed(view, &self.files.keys.root)).await?;
                 }
                 self.wait_for_data_keys(state.step_at).await?;
             }
@@ -223,7 +247,7 @@ impl RotationWorker {
                 self.blocking(RotatedFiles::destroy_earlier_root_keys).await?;
             }
             RotationStep::Retire => {
-                self.change_token_keys(token_keys::retire).await?;
+                self.retire_token_keys().await?;
                 if !self.files.status.summary().old_issuers.is_empty() {
                     self.blocking(|files| files.change_certificates(|issuer, tls| issuer.retire_earlier(tls))).await?;
                 }
@@ -231,24 +255,6 @@ impl RotationWorker {
             }
         }
         Ok(())
-    }
-
-    /// Every node tries the change, so that it is also made while the leader runs an older build.
-    async fn change_token_keys(
-        &self,
-        change: impl Fn(&View, Millis) -> Result<Option<Kind>, KeysError>,
-    ) -> Result<(), String> {
-        let view = self.view_store.current();
-        if !view.cluster.as_ref().is_some_and(|cluster| cluster.has(Feature::RoleTokens)) {
-            return Ok(());
-        }
-        let failed = |why: &dyn Display| format!("cannot replace the key of role tokens: {why}");
-        let needed = |view: &View| change(view, self.files.env.clock.wall()).map_err(|error| failed(&error));
-        let Some(kind) = needed(&view)? else { return Ok(()) };
-        match self.propose_if(kind, stored_keys(&view).map_err(|error| failed(&error))?.1).await {
-            Err(why) if needed(&self.view_store.current())?.is_some() => Err(failed(&why)),
-            _ => Ok(()),
-        }
     }
 
     /// Waits until the data keys are replaced. One account's broken key must not block the rotation, so keys under
@@ -323,9 +329,10 @@ fn generate(
     files: &RotatedFiles,
     step: RotationStep,
     step_at: u64,
+    signer: &str,
 ) -> Result<(StepPreparation, SecretBytes), crate::process::error::Error> {
     let (content, wrapped) = match step {
-        RotationStep::DistributeAuthority => (files.generate_authority()?, Vec::new()),
+        RotationStep::DistributeAuthority => (files.generate_authority(signer)?, Vec::new()),
         _ => files.generate_root_key()?,
     };
     let file = format!("rotation-{}", KeyId::generate(&*files.env.entropy)?);

@@ -8,6 +8,7 @@ use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 
 use bascule_replication::groups::Groups;
+use bascule_targets::role_tokens::rotation::KeyMaker;
 use bascule_targets::role_tokens::{IssuerPorts, NO_ISSUER, TokenIssuer, documents};
 use bascule_view::store::ViewStore;
 
@@ -28,10 +29,13 @@ pub fn new(
 ) -> Option<Arc<TokenIssuer>> {
     let ports = IssuerPorts {
         views: Arc::clone(views),
-        root: Arc::clone(&bootstrap.keys.root) as _,
+        keys: KeyMaker {
+            root: Arc::clone(&bootstrap.keys.root),
+            signers: Arc::new(settings.tls.signers.clone()),
+            entropy: Arc::clone(&env.entropy),
+        },
         propose: Arc::clone(groups) as _,
         clock: Arc::clone(&env.clock),
-        entropy: Arc::clone(&env.entropy),
     };
     Some(Arc::new(TokenIssuer::new(settings.delivery.token_issuer.clone()?, ports)))
 }

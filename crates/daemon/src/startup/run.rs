@@ -551,6 +551,7 @@ impl NodeRun<'_> {
         let certificates = match config::read(&self.options.sources) {
             Ok(mut next) => {
                 next.tls.seal = self.options.settings.seal().clone();
+                next.tls.signers = self.options.settings.tls.signers.clone();
                 let rest = changed_sections(&self.options.settings, &next);
                 context.levels.set(next.log.level);
                 tracing::info!(from = %next.log.level, "log level set");

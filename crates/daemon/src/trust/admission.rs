@@ -93,6 +93,7 @@ impl JoinHandler {
         let change = self.change(admit.clone());
         let mut reply = self.groups.dry_run(change.clone()).await.map_err(|error| not_now(error.to_string()))?;
         if matches!(reply.outcome, Outcome::Done(_)) {
+            self.check_signer().await?;
             let change = ControlChange { record: audit.before_proposal(self.level()).await?, ..change };
             reply = self.groups.control(change).await.map_err(|error| not_now(error.to_string()))?;
         }
@@ -121,6 +122,20 @@ impl JoinHandler {
             members: self.members(),
             level: self.level(),
         })
+    }
+
+    /// Keeps an outage of the signer from using up the token, and from leaving a member that has no certificate.
+    async fn check_signer(&self) -> Result<(), JoinRefusal> {
+        let ((done, checked), tls) = (oneshot::channel(), self.renewal.settings());
+        let (clock, entropy) = (Arc::clone(&self.clock), Arc::clone(&self.entropy));
+        let work = move || CertIssuer::open(&tls, &*clock, &*entropy).and_then(|issuer| issuer.check_signer());
+        self.spawn.block(TaskKind::Maintenance, Box::new(move || drop(done.send(work()))));
+        match checked.await {
+            Ok(Err(error)) if error.is_of_signer() => {
+                Err(JoinRefusal::Unavailable { why: format!("{}; try again with the same token", error.chain()) })
+            }
+            _ => Ok(()),
+        }
     }
 
     fn change(&self, admit: AdmitNode) -> ControlChange {

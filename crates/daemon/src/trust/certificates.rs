@@ -4,6 +4,7 @@
 //! Out: certificates with their keys, revocation lists.
 //! Never: replaces a file unless asked to, or drops an entry from the revocation list.
 
+mod external;
 pub mod issue;
 pub mod propagation;
 pub mod renewal;
@@ -14,6 +15,7 @@ pub mod rotation;
 use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use bascule_keyring::seal::Seal;
 use bascule_model::ambient::{Clock, Entropy};
@@ -25,6 +27,7 @@ use bascule_pki::secret::{PrivateKey, write_private};
 use bascule_pki::spiffe::SpiffeId;
 use bascule_pki::{inventory, node, server_certificate};
 
+use crate::config::signers::NodeSigners;
 use crate::config::tls::TlsConfig;
 use crate::disk::data_dir;
 use crate::limits::{AUTHORITY_VALID_SECONDS, BACKDATE_SECONDS, LEAF_VALID_SECONDS};
@@ -34,7 +37,7 @@ use crate::process::error::{Error, file};
 pub const PEER_AUTHORITY: &str = "peer-authority.pem";
 /// File name of the certificates of all CAs that are not retired.
 pub const AUTHORITY: &str = "authority.pem";
-/// File name of their keys.
+/// File name of their keys, or of the references to their keys at a signer.
 pub const AUTHORITY_KEY: &str = "authority.key";
 /// File name of the operator certificate, which the CLI uses.
 pub const OPERATOR: &str = "operator.pem";
@@ -52,6 +55,8 @@ const SERVER: &str = "server.pem";
 pub const SERVER_KEY: &str = "server.key";
 /// File name of the CAs that verify the nodes, if `tls.certificate` is set. `init` writes it for its context file.
 pub const SERVER_AUTHORITY: &str = "server-authority.pem";
+/// File name of the certificates for links to other regions. It exists only with a signer.
+const LINK: &str = "link.pem";
 const REVOKED: &str = "revoked.pem";
 /// File name of the CLI context that `init` writes.
 pub const CONTEXT: &str = "context.toml";
@@ -72,6 +77,7 @@ pub struct CertIssuer<'a> {
     all: AuthoritySet,
     folder: PathBuf,
     seal: Seal,
+    signers: NodeSigners,
     clock: &'a dyn Clock,
     entropy: &'a dyn Entropy,
 }
@@ -121,7 +127,7 @@ impl<'a> CertIssuer<'a> {
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
     pub fn create(
-        TlsConfig { folder, seal, .. }: &TlsConfig,
+        TlsConfig { folder, seal, signers, .. }: &TlsConfig,
         cluster: ClusterId,
         clock: &'a dyn Clock,
         entropy: &'a dyn Entropy,
@@ -132,7 +138,15 @@ impl<'a> CertIssuer<'a> {
         write_private(&folder.join(AUTHORITY_KEY), authority.key(), seal)?;
         data_dir::write_new(&folder.join(AUTHORITY), 0o644, authority.certificate_pem().as_bytes())?;
         let all = AuthoritySet::parse(authority.certificate_pem(), authority.key())?;
-        Ok(Self { authority, all, folder: folder.clone(), seal: seal.clone(), clock, entropy })
+        Ok(Self {
+            authority,
+            all,
+            folder: folder.clone(),
+            seal: seal.clone(),
+            signers: signers.clone(),
+            clock,
+            entropy,
+        })
     }
 
     /// Loads the CA from the certificate directory.
@@ -140,19 +154,20 @@ impl<'a> CertIssuer<'a> {
     /// # Errors
     /// Fails with [`Error::File`] or [`Error::Pki`].
     pub fn open(
-        TlsConfig { folder, seal, .. }: &TlsConfig,
+        TlsConfig { folder, seal, signers, .. }: &TlsConfig,
         clock: &'a dyn Clock,
         entropy: &'a dyn Entropy,
     ) -> Result<Self, Error> {
         let path = folder.join(AUTHORITY);
         let certificate = bascule_pki::pem::read(&path).map_err(file("read", &path))?;
         let key = PrivateKey::read(&folder.join(AUTHORITY_KEY), seal)?;
-        let all = AuthoritySet::parse(&certificate, &key)?;
+        let all = AuthoritySet::parse(&certificate, &key)?.with_signer(Arc::new(signers.clone()));
         Ok(Self {
             authority: all.active(now_unix_s(clock))?,
             all,
             folder: folder.clone(),
             seal: seal.clone(),
+            signers: signers.clone(),
             clock,
             entropy,
         })

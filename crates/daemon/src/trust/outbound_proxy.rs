@@ -14,7 +14,15 @@ use crate::process::error::Error;
 /// # Errors
 /// Fails if `proxy.login_file` is unreadable, open to all users, or has no login.
 pub fn load(settings: &Settings) -> Result<Option<Arc<Proxy>>, Error> {
-    let Some(ProxyConfig { proxy, login_file }) = settings.proxy.clone() else { return Ok(None) };
+    with_login(settings.proxy.clone())
+}
+
+/// Like [`load`], for these settings of the proxy.
+///
+/// # Errors
+/// Fails like [`load`].
+pub fn with_login(config: Option<ProxyConfig>) -> Result<Option<Arc<Proxy>>, Error> {
+    let Some(ProxyConfig { proxy, login_file }) = config else { return Ok(None) };
     let Some(path) = login_file else { return Ok(Some(Arc::new(proxy))) };
     let refused = |why: String| Error::SuppliedSecret { name: "`proxy.login_file`", path: path.clone(), why };
     let login = read_private(&path).map_err(|error| refused(error.to_string()))?;

@@ -57,6 +57,7 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
             step_at: changed_at,
             started_ms: now.0,
             transfer_files: meta.rotation.as_ref().map(|last| last.transfer_files.clone()).unwrap_or_default(),
+            signer: meta.rotation.as_ref().map(|last| last.signer.clone()).unwrap_or_default(),
             ..RotationState::default()
         })
     });

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use crate::codec;
 use crate::codec::control::audit_anchors::AuditAnchor;
+use crate::codec::control::rotation::RotationState;
 use crate::codec::control::rows::{DataKeyRow, MetaRow, OrderingSecret};
 use crate::control::state::StoredRow;
 use crate::control::{Error, encryption_key, pairing};
@@ -69,8 +70,10 @@ pub fn root_wrapped_key(key: &Key, row: &Bytes) -> Result<Option<(Bytes, Bytes)>
 /// those in epochs and match stamps and those that clients received after the backup.
 fn restored_meta(meta: MetaRow) -> Result<MetaRow, Error> {
     let next = u16::try_from(meta.incarnation).ok().and_then(|incarnation| incarnation.checked_add(1));
-    // The new cluster has its own CA and node keys, so the original's rotations do not apply.
-    let mut meta = MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation: None, ..meta };
+    // The new cluster has its own CA and node keys, so the original's rotations do not apply. Its choice of a signer does.
+    let signer = meta.rotation.as_ref().map(|last| last.signer.clone()).filter(|signer| !signer.is_empty());
+    let rotation = signer.map(|signer| Box::new(RotationState { signer, ..RotationState::default() }));
+    let mut meta = MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation, ..meta };
     // Groups that were being created are empty, and their first voters are the original's nodes.
     meta.layout.iter_mut().for_each(|layout| layout.new_groups.clear());
     Ok(meta)

@@ -19,7 +19,12 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
     membership::require_cluster_account(ctx)?;
     let mut state = ctx.meta.rotation.take().unwrap_or_default();
     match rotate.action.as_ref().ok_or(Error::NewerCommand)? {
-        RotationAction::Start(_) | RotationAction::Retire(_) if state.step().is_some() => {
+        // Otherwise a signer that cannot create the key would hold up this rotation, and every later one, for ever.
+        RotationAction::Move(to) if lacks_authority(&state) && !to.root_key => {
+            state.signer.clone_from(&to.signer);
+            begin_step(ctx, &mut state);
+        }
+        RotationAction::Start(_) | RotationAction::Retire(_) | RotationAction::Move(_) if state.step().is_some() => {
             return Err(refuse(ctx, "is still rotating its keys: see `bascule cluster rotation status`."));
         }
         RotationAction::Retire(step_at) if *step_at != state.step_at => {
@@ -30,12 +35,22 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
         }
         RotationAction::DestroyRootKeys(_) => start(ctx, &mut state, vec![RotationStep::DestroyRootKeys], 0),
         RotationAction::Start(scope) => start(ctx, &mut state, steps(*scope), 0),
+        RotationAction::Move(to) => {
+            state.signer.clone_from(&to.signer);
+            let scope = RotationScope { root_key: to.root_key, authority: true, node_certificates: true };
+            start(ctx, &mut state, steps(scope), 0);
+        }
         RotationAction::Retire(_) => start(ctx, &mut state, vec![RotationStep::Retire], 0),
         RotationAction::Prepare(prepared) => prepare(ctx, &mut state, prepared)?,
         RotationAction::Report(report) => record(ctx, &mut state, report)?,
     }
     ctx.meta.rotation = Some(state);
     Ok(CommandSuccess::default())
+}
+
+/// Whether a rotation waits for its new CA to be created.
+fn lacks_authority(state: &RotationState) -> bool {
+    state.step() == Some(RotationStep::DistributeAuthority) && state.prepared.is_none()
 }
 
 /// Changes a node's state. A removal rotates everything, and replaces a running rotation, whose keys the node may have.

@@ -107,7 +107,10 @@ levels! {
     struct partners::Offer: Partners { customer, lifetime_ms };
     struct partners::Consent: Partners { partner_account, deactivated_ms };
     struct token_keys::TokenKeys: RoleTokens { keys };
-    struct token_keys::StoredTokenKey: RoleTokens { key_id, public, wrapped, signs_from_ms, rsa_private: RsaRoleTokens };
+    struct token_keys::StoredTokenKey: RoleTokens {
+        key_id, public, wrapped, signs_from_ms, rsa_private: RsaRoleTokens, signer: Signers, signer_key: Signers,
+        root_key_id: Signers,
+    };
     struct audit_anchors::AnchoredHead: AuditAnchors { size, root };
     struct audit_anchors::AnchorAuditLog: AuditAnchors {
         node, data, compared_size, mismatch, head, ends: AuditCopies, is_complete: AuditCopies,
@@ -264,13 +267,14 @@ levels! {
     };
     struct rotation::RotationState: Rotation {
         steps as rotation::RotationStep, step_at, prepared, reports, transfer_files, removed_node, started_ms,
-        finished_ms,
+        finished_ms, signer: Signers,
     };
+    struct rotation::MoveKeys: Signers { signer, root_key };
     struct rotation::StepPreparation: Rotation { step_at, file, wrapped };
-    struct rotation::RotationReport: Rotation { node, finished_step_at, problem, old_clients };
+    struct rotation::RotationReport: Rotation { node, finished_step_at, problem, old_clients, signer_problem: Signers };
     struct rotation::RotationScope: Rotation { root_key, authority, node_certificates };
     struct rotation::Rotate: Rotation { action };
-    oneof rotation::RotationAction: Rotation { Start, DestroyRootKeys: Rewrapping, Retire, Prepare, Report };
+    oneof rotation::RotationAction: Rotation { Start, DestroyRootKeys: Rewrapping, Retire, Prepare, Report, Move: Signers };
 }
 
 /// An older leader would never fire a rule whose schedule it cannot parse.

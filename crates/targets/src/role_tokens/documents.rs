@@ -4,9 +4,9 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
 
-use bascule_keyring::error::Error;
 use bascule_keyring::secret::KeyId;
-use bascule_keyring::token_key::{Algorithm, RSA_EXPONENT, TokenKey};
+use bascule_keyring::signer::{ExternalKey, MODULUS_BYTES};
+use bascule_keyring::token_key::{Algorithm, RSA_EXPONENT};
 use bascule_model::connection::Secret;
 use bascule_statemachine::codec::control::token_keys::StoredTokenKey;
 
@@ -58,7 +58,14 @@ pub fn key_id(key: &StoredTokenKey) -> String {
 /// Returns how a key signs.
 #[must_use]
 pub fn algorithm(key: &StoredTokenKey) -> Algorithm {
-    if key.rsa_private.is_empty() { Algorithm::Es256 } else { Algorithm::Rs256 }
+    if key.public.len() == MODULUS_BYTES { Algorithm::Rs256 } else { Algorithm::Es256 }
+}
+
+/// Returns where a key is, if it is at a signer.
+#[must_use]
+pub fn external(key: &StoredTokenKey) -> Option<ExternalKey> {
+    let (provider, identifier) = (key.signer.clone(), key.signer_key.clone());
+    (!provider.is_empty()).then(|| ExternalKey { provider, identifier, public: key.public.to_vec() })
 }
 
 /// Returns the key set.
@@ -78,12 +85,15 @@ pub fn key_set(keys: &[StoredTokenKey]) -> String {
     format!("{:#}\n", json!({ "keys": keys }))
 }
 
-pub(super) fn token(key: &TokenKey, claims: &Value) -> Result<Secret, Error> {
+/// Returns the part of a token that `key` signs.
+pub(super) fn signing_input(key: &StoredTokenKey, claims: &Value) -> String {
     let part = |value: &Value| URL_SAFE_NO_PAD.encode(value.to_string());
-    let header = json!({"alg": key.algorithm().name(), "typ": "JWT", "kid": key.id().to_string()});
-    let signed = format!("{}.{}", part(&header), part(claims));
-    let signature = URL_SAFE_NO_PAD.encode(key.sign(signed.as_bytes())?);
-    Ok(Secret::new(format!("{signed}.{signature}")))
+    let header = json!({"alg": algorithm(key).name(), "typ": "JWT", "kid": key_id(key)});
+    format!("{}.{}", part(&header), part(claims))
+}
+
+pub(super) fn token(signed: &str, signature: &[u8]) -> Secret {
+    Secret::new(format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature)))
 }
 
 #[cfg(test)]

@@ -33,6 +33,9 @@ pub enum Verb {
         /// What to rotate
         #[arg(required = true, value_name = "WHAT")]
         what: Vec<Rotated>,
+        /// With `ca`: keep the keys of the CA and of role tokens at this key provider from now on, or with `local` on the nodes
+        #[arg(long, value_name = "PROVIDER", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+        signer: Option<String>,
         #[command(flatten)]
         change: RotationArgs,
     },
@@ -103,11 +106,15 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             let response = send_change!(client, change.writing, DestroyOldRootKeysRequest {});
             (change, response.control_index, root_keys::DESTROY_HINT)
         }
-        Verb::Start { what, change } => {
+        Verb::Start { what, signer, change } => {
             let [root_key, authority, node_certificates] =
                 [Rotated::RootKey, Rotated::Ca, Rotated::NodeCertificates].map(|it| what.contains(&it));
-            let response =
-                send_change!(client, change.writing, StartRotationRequest { root_key, authority, node_certificates });
+            let signer = signer.unwrap_or_default();
+            let response = send_change!(
+                client,
+                change.writing,
+                StartRotationRequest { root_key, authority, node_certificates, signer }
+            );
             (change, response.control_index, "the rotation can be started")
         }
         Verb::Retire { yes, force, mut change } => {

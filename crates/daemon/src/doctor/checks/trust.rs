@@ -41,7 +41,7 @@ fn renewal(trust: &TlsReadings) -> CheckResult {
         ),
         Ok(Err(why)) => {
             let advice = "give the daemon's user read access to authority.key and write access to the directory (systemd: \
-                 ReadWritePaths=), or run `basculed renew` every few months";
+                 ReadWritePaths=), or run `basculed renew` every few months. For a signer, see docs/security/signer.md";
             CheckResult::warn(CHECK, why, advice)
         }
         Err(why) => CheckResult::skipped(CHECK, why),

@@ -122,7 +122,9 @@ fn renewal(settings: &Settings, env: &Env) -> Observation<Result<(), String>> {
     } else {
         super::seal::require_open(settings)?;
         File::open(&key).map_err(|error| format!("cannot read `{}`: {error}", key.display()))?;
-        CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy).map(drop).map_err(error_chain)
+        CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy)
+            .and_then(|issuer| issuer.check_signer())
+            .map_err(error_chain)
     })
 }
 

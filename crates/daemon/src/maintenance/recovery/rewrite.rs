@@ -80,7 +80,7 @@ async fn take_over(
 /// enough: the lost nodes may have admitted others, or may still do so.
 fn replace_peer_authority(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<(), Error> {
     let issuer = || CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy);
-    let successor = issuer()?.generate_successor(identity.cluster)?;
+    let successor = issuer()?.generate_successor(identity.cluster, issuer()?.signer())?;
     issuer()?.add_successor(successor.as_bytes())?;
     issuer()?.reissue(&settings.tls, identity.cluster, identity.node)?;
     issuer()?.restrict_peers()

@@ -48,6 +48,7 @@ impl Error {
                  to a PEM file of CAs. If SSL_CERT_FILE or SSL_CERT_DIR is set, check it too"
             }
             Self::TargetTrust(_) => "Check that `delivery.roots` is a PEM file of unexpired CA certificates",
+            Self::Pki(bascule_pki::Error::Signer(_)) => "See docs/security/signer.md",
             Self::Pki(_) | Self::Listener { .. } => CERTIFICATE_ADVICE,
             Self::Seal { .. } => "See docs/security/seal.md",
             Self::SuppliedSecret { .. } | Self::ListenerCertificate { .. } => "Correct the file or its path",

@@ -1,7 +1,7 @@
 //! Changes this node's key files and certificates, and puts their content to use. All calls block.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bascule_api::admin::v1::ClusterAuthority;
 use bascule_api::time::timestamp;
@@ -12,6 +12,7 @@ use bascule_keyring::node_keys::{self, NodeKeys};
 use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::seal::Seal;
 use bascule_keyring::secret::Secret;
+use bascule_keyring::signer::ExternalKey;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
@@ -21,6 +22,7 @@ use bascule_pki::server::ServerTls;
 use bascule_pki::{inventory, pem};
 
 use crate::config::Settings;
+use crate::config::signers::NodeSigners;
 use crate::config::tls::TlsConfig;
 use crate::disk::file_copies;
 use crate::process::error::{Error, file};
@@ -28,9 +30,9 @@ use crate::process::system::Env;
 use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
 use crate::trust::certificates::{self, AUTHORITY, CertIssuer};
-use crate::trust::peer_setup;
 use crate::trust::renewal::RenewalService;
 use crate::trust::seal::files::NEW_ROOT_KEY;
+use crate::trust::{key_providers, peer_setup};
 
 /// The files that a rotation changes, and the services that use them.
 pub struct RotatedFiles {
@@ -47,6 +49,10 @@ pub struct RotatedFiles {
     pub(super) keys: LiveKeys,
     api_tls: Arc<ServerTls>,
     renewal: Arc<RenewalService>,
+    pub(super) signers: NodeSigners,
+    providers: Vec<String>,
+    /// The keys of the CAs that are at a signer.
+    pub(super) external_keys: Mutex<Vec<ExternalKey>>,
 }
 
 impl RotatedFiles {
@@ -69,15 +75,18 @@ impl RotatedFiles {
             keys: bootstrap.keys.clone(),
             api_tls: Arc::clone(&bootstrap.tls),
             renewal: Arc::clone(&bootstrap.renewal),
+            signers: settings.tls.signers.clone(),
+            providers: key_providers::configured(settings)?.iter().map(|it| it.name().to_owned()).collect(),
+            external_keys: Mutex::default(),
         };
         files.publish()?;
         Ok(files)
     }
 
     /// Generates a CA, as the content of a transfer file.
-    pub(super) fn generate_authority(&self) -> Result<SecretBytes, Error> {
+    pub(super) fn generate_authority(&self, signer: &str) -> Result<SecretBytes, Error> {
         let (_lock, tls) = self.renewal.lock_files();
-        Ok(self.issuer(&tls)?.generate_successor(self.cluster)?.into_bytes().into())
+        Ok(self.issuer(&tls)?.generate_successor(self.cluster, signer)?.into_bytes().into())
     }
 
     /// Generates a root key, as the content of a transfer file, and an at-rest key that it wraps.
@@ -100,7 +109,7 @@ impl RotatedFiles {
             Ok(self.api_tls.reload()?)
         };
         work().and_then(|()| self.publish()).map_err(|error| {
-            format!("{}; the daemon must be able to read authority.key and to write to `tls.folder`", error.chain())
+            error.with_file_advice("; the daemon must be able to read authority.key and to write to `tls.folder`")
         })?;
         // Refresh the expiry times in the metrics and the cluster status.
         self.renewal.renew_due();
@@ -183,12 +192,14 @@ impl RotatedFiles {
         // A node can run without the CA's key, and with external certificates even without the CA.
         let bundle = certificates::read_optional(&tls.folder.join(AUTHORITY))?;
         let issuer = self.issuer(&tls);
+        let advise =
+            |error: &Error| error.with_file_advice("; it needs the cluster CA's `authority.key` in `tls.folder`");
         let issued = match &issuer {
-            Ok(issuer) => issuer.link_certificates(&self.link_tls).map_err(|error| error.chain()),
-            Err(error) => Err(error.chain()),
+            Ok(issuer) => issuer.link_certificates(&self.link_tls).map_err(|error| advise(&error)),
+            Err(error) => Err(advise(error)),
         };
         if let Err(why) = issued {
-            self.link_tls.set_problem(format!("{why}; it needs the cluster CA's `authority.key` in `tls.folder`"));
+            self.link_tls.set_problem(why);
         }
         let issuer = issuer.ok();
         let blocks = pem::blocks(&bundle);
@@ -196,11 +207,20 @@ impl RotatedFiles {
         let mut summary = KeySummary {
             root_key_id: self.keys.root.id(),
             accepts_old_sessions: NodeKeys::load(&self.data, self.cluster, &*self.keys.root)?.accepts_earlier(),
+            providers: self.providers.clone(),
             ..KeySummary::default()
         };
         for certificate in blocks {
             self.describe_authority(&mut summary, certificate, Some(certificate) == active)?;
         }
+        let external = issuer.as_ref().map(CertIssuer::external_keys).unwrap_or_default();
+        for authority in &mut summary.authorities {
+            let key = external.iter().find(|(certificate, _)| *certificate == authority.certificate);
+            (authority.signer, authority.signer_key) =
+                key.map(|(_, key)| (key.provider.clone(), key.identifier.clone())).unzip();
+        }
+        *self.external_keys.lock().unwrap_or_else(PoisonError::into_inner) =
+            external.into_iter().map(|(_, key)| key).collect();
         if let Some(peers) = &self.peer_tls {
             let sources =
                 issuer.as_ref().map(|issuer| issuer.fallback_certificates(self.cluster, self.node)).transpose()?;
@@ -224,6 +244,7 @@ impl RotatedFiles {
             subject: facts.subject,
             active,
             certificate: certificate.to_owned(),
+            ..ClusterAuthority::default()
         });
         Ok(())
     }

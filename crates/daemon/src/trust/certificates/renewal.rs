@@ -217,10 +217,7 @@ impl CertRenewer<'_> {
 
 /// Formats a renewal error with a suggested fix.
 fn with_advice(error: &Error) -> String {
-    format!(
-        "{}: make sure that the daemon can read authority.key and write to the certificate directory",
-        error.chain()
-    )
+    error.with_file_advice(": make sure that the daemon can read authority.key and write to the certificate directory")
 }
 
 impl RenewalReport {

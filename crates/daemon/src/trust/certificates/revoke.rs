@@ -18,7 +18,7 @@ use crate::config::Settings;
 use crate::disk::data_dir;
 use crate::limits::{LIST_VALID_SECONDS, PEM_LIMIT_BYTES};
 use crate::process::error::{Error, file};
-use crate::trust::certificates::{AUTHORITY, CertIssuer, now_unix_s, own_crl, staging_path, validity};
+use crate::trust::certificates::{AUTHORITY, CertIssuer, now_unix_s, own_crl, read_optional, staging_path, validity};
 
 /// Selects the certificate to revoke.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -147,9 +147,15 @@ impl CertIssuer<'_> {
         }
         let span = validity(self.clock, LIST_VALID_SECONDS);
         // Each CA signs the same entries, because with `tls.crls` every CA needs a list.
-        let sign = |authority: &Authority| authority.revocation_list(&revoked, number.saturating_add(1), span);
-        let pem = self.all.valid(now_unix_s(self.clock)).iter().map(sign).collect::<Result<String, _>>()?;
         let path = own_crl(&self.folder);
+        let earlier = read_optional(&path)?;
+        let sign = |authority: &Authority| match authority.revocation_list(&revoked, number.saturating_add(1), span) {
+            Err(error) if self.all.can_do_without(authority, &error) => {
+                Ok(inventory::crl_of(&earlier, authority.certificate_pem()).unwrap_or_default().to_owned())
+            }
+            signed => signed,
+        };
+        let pem = self.all.valid(now_unix_s(self.clock)).iter().map(sign).collect::<Result<String, _>>()?;
         data_dir::replace(&path, &staging_path(&path), pem.as_bytes()).map_err(file("written", &path))?;
         Ok(Some(CrlState { added, serials, due_unix_s: due(span.not_after_unix_s) }))
     }

@@ -2,6 +2,7 @@
 //! its writes.
 
 use std::fs;
+use std::sync::Arc;
 
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
@@ -22,18 +23,23 @@ use crate::trust::certificates::{
 };
 
 impl CertIssuer<'_> {
-    /// Generates a CA without storing it, and returns its certificate followed by its key.
+    /// Generates a CA without storing it, and returns its certificate followed by its key. With a `signer`, the key
+    /// is created there, and a reference takes its place.
     ///
     /// # Errors
     /// Fails with [`Error::Pki`] or [`Error::Entropy`].
-    pub fn generate_successor(&self, cluster: ClusterId) -> Result<String, Error> {
+    pub fn generate_successor(&self, cluster: ClusterId, signer: &str) -> Result<String, Error> {
         let serial = serial(self.entropy)?;
         // TLS libraries find issuers and revocation lists by name, so each CA needs its own.
         let name = format!("{} {}", authority::name(cluster), hex(&serial[12..]));
         let mut span = validity(self.clock, AUTHORITY_VALID_SECONDS);
         // A node whose clock is behind must be able to sign a backdated revocation list at once.
         span.not_before_unix_s -= BACKDATE_SECONDS;
-        let authority = Authority::create(&name, span, serial)?;
+        let authority = if signer.is_empty() {
+            Authority::create(&name, span, serial)?
+        } else {
+            self.create_at(signer, &name, span, serial)?
+        };
         Ok([authority.certificate_pem(), authority.key().expose_pem()].concat())
     }
 
@@ -47,7 +53,11 @@ impl CertIssuer<'_> {
             return Err(bascule_pki::Error::BadPem { what: "CA certificate" }.into());
         };
         let key = PrivateKey::from_pem(key.to_owned())?;
-        self.all.add(&Authority::from_pem(certificate, key, now_unix_s(self.clock))?);
+        let successor =
+            Authority::load(certificate, key, Some(Arc::new(self.signers.clone())), now_unix_s(self.clock))?;
+        // No node may activate a CA before every node can sign with it.
+        successor.check_signer()?;
+        self.all.add(&successor);
         self.write_keys()?;
         self.renew_list()?;
         self.write(AUTHORITY, self.all.bundle(), 0o644)?;
@@ -69,7 +79,7 @@ impl CertIssuer<'_> {
         self.renew_list()?;
         self.node(cluster, node, WriteMode::Replace)?;
         if !tls.external_server {
-            self.server(&tls.names, WriteMode::Replace)?;
+            self.reissue_server(tls)?;
         }
         if tls.keeps_operator_key() { self.reissue_operator(cluster) } else { Ok(()) }
     }
@@ -114,6 +124,7 @@ impl CertIssuer<'_> {
     }
 
     /// Issues a node certificate in memory from each CA, for joining and removed nodes. A single CA needs none.
+    /// Leaves out the CAs whose signer fails, because a node must start without it.
     ///
     /// # Errors
     /// Fails with [`Error::Pki`] or [`Error::Entropy`].
@@ -124,14 +135,18 @@ impl CertIssuer<'_> {
                 authority.issue(&leaf, self.leaf_validity(authority)?, serial(self.entropy)?)?;
             Ok(TlsSource::Pem { chain, key, authorities: authority.certificate_pem().to_owned(), crls: Vec::new() })
         };
-        if all.len() > 1 { all.iter().map(issue).collect() } else { Ok(Vec::new()) }
+        let issued = all.iter().map(issue).filter(|issued| !issued.as_ref().is_err_and(Error::is_of_signer));
+        if all.len() > 1 { issued.collect() } else { Ok(Vec::new()) }
     }
 
-    /// Issues the certificates for links to other regions, in memory.
+    /// Issues the certificates for links to other regions. Without a signer, they stay in memory.
     ///
     /// # Errors
     /// Fails with [`Error::Pki`] or [`Error::Entropy`].
     pub fn link_certificates(&self, tls: &LinkTls) -> Result<(), Error> {
+        if !self.external_keys().is_empty() {
+            return self.stored_link_certificates(tls);
+        }
         Ok(tls.issue(&self.all, serial(self.entropy)?)?)
     }
 

@@ -255,6 +255,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::ShrinkBelowThree, ON_REQUEST),
+    (Feature::Signers, ON_REQUEST),
     (Feature::StoredLogouts, ON_REQUEST),
     (
         Feature::TargetRecovery,

@@ -16,7 +16,9 @@ use bascule_model::time::Millis;
 use bascule_statemachine::codec::control::token_keys::StoredTokenKey;
 use bascule_statemachine::level::Feature;
 use bascule_targets::limits::{ROLE_TOKEN_KEY_DELAY_DEFAULT_SECONDS, ROLE_TOKEN_KEY_DELAY_LIMIT_SECONDS};
-use bascule_targets::role_tokens::{Algorithm, KeysError, NO_ISSUER, TokenIssuer, documents, schedule, stored_keys};
+use bascule_targets::role_tokens::{
+    Algorithm, KeysError, NO_ISSUER, TokenIssuer, documents, rotation, schedule, stored_keys,
+};
 use bascule_view::View;
 
 use crate::Handlers;
@@ -53,6 +55,7 @@ fn refusal(error: KeysError) -> Refusal {
     match error {
         KeysError::Refused(fault) => errors::fault(fault),
         KeysError::Unavailable(_) => Refusal::new(Reason::NoLeader, error.to_string()),
+        KeysError::Signer(_) => Refusal::new(Reason::KeyUnavailable, error.to_string()),
     }
 }
 
@@ -70,7 +73,15 @@ fn to_api(keys: &[StoredTokenKey], now: Millis) -> Vec<RoleTokenKey> {
             Algorithm::Es256 => RoleTokenAlgorithm::Es256,
             Algorithm::Rs256 => RoleTokenAlgorithm::Rs256,
         };
-        RoleTokenKey { key_id: documents::key_id(key), state: state.into(), signing_time, algorithm: algorithm.into() }
+        let (signer, signer_key) = documents::external(key).map(|key| (key.provider, key.identifier)).unzip();
+        RoleTokenKey {
+            key_id: documents::key_id(key),
+            state: state.into(),
+            signing_time,
+            algorithm: algorithm.into(),
+            signer,
+            signer_key,
+        }
     };
     keys.iter().enumerate().map(describe).collect()
 }
@@ -103,7 +114,10 @@ impl Handlers {
         if algorithm == Some(Algorithm::Rs256) {
             Services::require_feature(&view, Feature::RsaRoleTokens)?;
         }
-        let command = self.token_issuer(&view)?.rotation(&view, delay_ms, algorithm).map_err(refusal)?;
+        // A dry run must leave no key at the signer.
+        let signer = if write_options.validate_only { "" } else { rotation::signer(&view) };
+        let key = self.token_issuer(&view)?.key_maker().make(&view, signer, algorithm).await.map_err(refusal)?;
+        let command = rotation::add_key(&view, key, delay_ms, self.services.clock.wall()).map_err(refusal)?;
         // Otherwise a concurrent rotation could bring a revoked key back.
         let write_options = WriteOptions { if_changed_at: stored_keys(&view).map_err(refusal)?.1, ..write_options };
         let what = format!("role token key{}", algorithm.map_or("", Algorithm::name));

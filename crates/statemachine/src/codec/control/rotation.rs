@@ -66,6 +66,9 @@ pub struct RotationState {
     /// When it finished, or zero.
     #[prost(uint64, tag = "8")]
     pub finished_ms: u64,
+    /// The provider at which new signing keys are created, or empty if the nodes hold them. It outlasts the rotation.
+    #[prost(string, tag = "200")]
+    pub signer: String,
 }
 
 impl RotationState {
@@ -123,6 +126,20 @@ pub struct RotationReport {
     /// Clients that connect to it with a certificate from an earlier CA.
     #[prost(string, repeated, tag = "4")]
     pub old_clients: Vec<String>,
+    /// Why it cannot sign with a key at a signer, or empty.
+    #[prost(string, tag = "200")]
+    pub signer_problem: String,
+}
+
+/// Where to keep the keys of the CA and of role tokens.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct MoveKeys {
+    /// The provider, or empty for the nodes.
+    #[prost(string, tag = "1")]
+    pub signer: String,
+    /// Whether to rotate the root key too.
+    #[prost(bool, tag = "2")]
+    pub root_key: bool,
 }
 
 /// What to rotate.
@@ -143,7 +160,7 @@ pub struct RotationScope {
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct Rotate {
     /// Missing if a newer build wrote an unknown action.
-    #[prost(oneof = "RotationAction", tags = "1, 2, 3, 4, 220")]
+    #[prost(oneof = "RotationAction", tags = "1, 2, 3, 4, 200, 220")]
     pub action: Option<RotationAction>,
 }
 
@@ -165,4 +182,7 @@ pub enum RotationAction {
     /// Records a node's report, and begins the next step if no member is awaited.
     #[prost(message, tag = "4")]
     Report(RotationReport),
+    /// Chooses the signer, and starts a rotation of the CA.
+    #[prost(message, tag = "200")]
+    Move(MoveKeys),
 }

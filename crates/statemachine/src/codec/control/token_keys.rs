@@ -34,4 +34,13 @@ pub struct StoredTokenKey {
     /// The encrypted private key, if this is an RSA key.
     #[prost(bytes = "bytes", tag = "5")]
     pub rsa_private: Bytes,
+    /// The provider that holds the private key, or empty if `wrapped` does.
+    #[prost(string, tag = "200")]
+    pub signer: String,
+    /// That provider's identifier for the key.
+    #[prost(string, tag = "201")]
+    pub signer_key: String,
+    /// For a key at a signer, the root key at its creation. Another root key shows that a node may have left since.
+    #[prost(string, tag = "202")]
+    pub root_key_id: String,
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bascule_api::admin::v1::{
     AwaitedNode, DescribeRotationRequest, DescribeRotationResponse, RetireOldKeysRequest, RetireOldKeysResponse,
-    StartRotationRequest, StartRotationResponse,
+    SignerProblem, StartRotationRequest, StartRotationResponse,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -16,20 +16,30 @@ use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::id;
 use bascule_model::time::Millis;
 use bascule_model::uid::name_nodes;
-use bascule_statemachine::codec::control::rotation::{Rotate, RotationAction, RotationScope, RotationState};
+use bascule_statemachine::codec::control::rotation::{MoveKeys, Rotate, RotationAction, RotationScope, RotationState};
 use bascule_statemachine::codec::control::{Kind, NodeState};
 use bascule_statemachine::level::Feature;
 use bascule_view::View;
 
 use crate::Handlers;
 
-fn check_start(_: &Authorized, request: StartRotationRequest) -> Result<(RotationScope, WriteOptions), Refusal> {
-    let StartRotationRequest { root_key, authority, node_certificates, request_id, validate_only } = request;
+/// The value of `Signer` that stands for the nodes themselves.
+const LOCAL: &str = "local";
+
+fn check_start(_: &Authorized, request: StartRotationRequest) -> Result<(RotationAction, WriteOptions), Refusal> {
+    let StartRotationRequest { root_key, authority, node_certificates, signer, request_id, validate_only } = request;
     if !(root_key || authority || node_certificates) {
         return Err(errors::field("RootKey", "set at least one of RootKey, Authority and NodeCertificates", "false"));
     }
-    let scope = RotationScope { root_key, authority, node_certificates };
-    Ok((scope, request_fields::write_options(request_id, validate_only)?))
+    let action = match signer.as_str() {
+        "" => RotationAction::Start(RotationScope { root_key, authority, node_certificates }),
+        _ if !authority => {
+            return Err(errors::field("Signer", "it needs Authority, because a key cannot be copied there", &signer));
+        }
+        LOCAL => RotationAction::Move(MoveKeys { signer: String::new(), root_key }),
+        _ => RotationAction::Move(MoveKeys { signer, root_key }),
+    };
+    Ok((action, request_fields::write_options(request_id, validate_only)?))
 }
 
 fn check_retire(_: &Authorized, request: RetireOldKeysRequest) -> Result<(bool, WriteOptions), Refusal> {
@@ -39,6 +49,13 @@ fn check_retire(_: &Authorized, request: RetireOldKeysRequest) -> Result<(bool, 
 fn old_clients(state: &RotationState) -> Vec<String> {
     let all: BTreeSet<&String> = state.reports.iter().flat_map(|report| &report.old_clients).collect();
     all.into_iter().cloned().collect()
+}
+
+/// Returns what the members have reported about the signer.
+pub(super) fn signer_problems(view: &View) -> Vec<SignerProblem> {
+    let reports = view.cluster.iter().flat_map(|cluster| &cluster.rotation.reports);
+    let failing = reports.filter(|report| !report.signer_problem.is_empty());
+    failing.map(|report| SignerProblem { node_id: report.node, problem: report.signer_problem.clone() }).collect()
 }
 
 fn awaited_nodes(view: &View, state: &RotationState) -> Vec<AwaitedNode> {
@@ -71,12 +88,28 @@ fn removal_obstacle(view: &View) -> Option<String> {
 impl Handlers {
     async fn handle_start_rotation(
         &self,
-        validated: Validated<(RotationScope, WriteOptions)>,
+        validated: Validated<(RotationAction, WriteOptions)>,
     ) -> Result<StartRotationResponse, Refusal> {
-        let (permit, (scope, write_options)) = validated.into_parts();
-        let kind = Kind::Rotate(Rotate { action: Some(RotationAction::Start(scope)) });
+        let (permit, (action, write_options)) = validated.into_parts();
+        if let RotationAction::Move(to) = &action {
+            let view = self.services.view(false).await?;
+            Services::require_feature(&view, Feature::Signers)?;
+            self.check_signer(&to.signer)?;
+        }
+        let kind = Kind::Rotate(Rotate { action: Some(action) });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         Ok(StartRotationResponse { control_index: changed.index.0 })
+    }
+
+    fn check_signer(&self, signer: &str) -> Result<(), Refusal> {
+        let keys = self.services.key_status.summary();
+        if signer.is_empty() || keys.providers.iter().any(|name| name == signer) {
+            return Ok(());
+        }
+        let known: Vec<&str> = keys.providers.iter().map(String::as_str).chain([LOCAL]).collect();
+        let reason =
+            format!("it must be one of: {}. Add a provider in `keys.providers` on every node", known.join(", "));
+        Err(errors::field("Signer", reason, signer))
     }
 
     async fn handle_describe_rotation(&self, validated: Validated<bool>) -> Result<DescribeRotationResponse, Refusal> {
@@ -99,6 +132,7 @@ impl Handlers {
             authorities: keys.authorities.clone(),
             accepts_old_keys: keys.accepts_old_keys(),
             old_clients: old_clients(state),
+            signer: Some(state.signer.clone()).filter(|name| !name.is_empty()),
         })
     }
 

@@ -75,6 +75,7 @@ pub(super) fn cluster(
         storage: status.nodes.iter().filter_map(|(id, seen)| Some(storage(*id, seen.storage.clone()?))).collect(),
         upgrade: Some(upgrade(&status.upgrade)),
         ending_certificates: Vec::new(),
+        signer_problems: super::rotation::signer_problems(view),
         accepts_old_keys: None,
         backups: None,
         local_key_count: view.keys.local_count() as u64,

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::codec::control::rotation::{
-    Rotate, RotationAction, RotationReport, RotationScope, RotationState, RotationStep, StepPreparation,
+    MoveKeys, Rotate, RotationAction, RotationReport, RotationScope, RotationState, RotationStep, StepPreparation,
 };
 
 const ROOT_KEY: RotationAction =
@@ -40,6 +40,22 @@ impl World {
 
 fn preparation(step_at: u64, file: &str) -> RotationAction {
     RotationAction::Prepare(StepPreparation { step_at, file: file.to_owned(), wrapped: Bytes::new() })
+}
+
+#[test]
+fn the_signer_can_be_changed_until_the_new_ca_exists_and_outlasts_a_removal() {
+    let to = |signer: &str| RotationAction::Move(MoveKeys { signer: signer.to_owned(), root_key: false });
+    let mut world = World::with_two_nodes(4);
+    assert!(world.accepts(to("broken")));
+    let first = world.rotation();
+    assert!(world.accepts(to("vault")) && !world.accepts(preparation(first.step_at, "a")));
+    let second = world.rotation();
+    assert_eq!((second.steps, second.signer.as_str()), (first.steps, "vault"));
+    assert!(world.accepts(preparation(second.step_at, "b")) && !world.accepts(to("")));
+    world.remove_node(2);
+    assert_eq!(world.rotation().signer, "vault");
+    assert!(world.accepts(to("")));
+    assert!(world.rotation().steps().any(|step| step == RotationStep::ActivateRootKey));
 }
 
 #[test]
