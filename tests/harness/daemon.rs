@@ -347,6 +347,11 @@ impl Daemon {
         })
     }
 
+    /// The options of the next start.
+    pub const fn options_mut(&mut self) -> &mut Options {
+        &mut self.options
+    }
+
     /// The context file, for the command line.
     #[must_use]
     pub fn context_path(&self) -> PathBuf {

@@ -198,6 +198,7 @@ SOMETIMES: dict[str, Values] = {
     "AssumeRole.policy policy_input_list": [policy(allow())],
     "record_fields": ["", "message_type,error"],
     "retention_days": [1, 7],
+    "PostponeRetirement.days": [60],
     "maximum_retry_attempts": [0],
     "visibility_timeout visibility_timeout_seconds": [1, 30],
     "queues_per_account": [500],

@@ -27,7 +27,7 @@ EXCUSED = {
     # No audit record was lost.
     "AcknowledgeAuditLoss": "INVALID_ARGUMENT",
     # The cluster has one node.
-    **dict.fromkeys(["DrainNode", "RemoveNode"], "FAILED_PRECONDITION"),
+    **dict.fromkeys(["DrainNode", "RemoveNode", "PostponeRetirement"], "FAILED_PRECONDITION"),
     # Whether the work is still running depends on the machine's speed.
     **dict.fromkeys(["PauseReplay", "ResumeReplay", "CancelReplay"], "FAILED_PRECONDITION"),
     "CancelMessageMoveTask": "NOT_FOUND",

@@ -6,5 +6,6 @@
 
 mod commands;
 mod one_node;
+mod removal;
 mod signers;
 mod three_nodes;

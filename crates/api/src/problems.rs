@@ -73,9 +73,15 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
 /// Reminds of keys that are not retired. It is not among the problems, because scripts wait for those to end by themselves.
 #[must_use]
 pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
-    let text = "to do: the keys from before the last rotation are still accepted, also from a removed node. Give clients \
-                new certificates, then run `bascule cluster rotation retire` (docs/operate/rotation.md)";
-    response.accepts_old_keys().then(|| text.to_owned())
+    let deadline = response.key_retirement_time.as_ref().and_then(crate::time::millis);
+    let deadline = deadline.map(|at| format!(", until the cluster retires them at {}", at.rfc3339_seconds()));
+    (response.accepts_old_keys() || deadline.is_some()).then(|| {
+        format!(
+            "to do: the keys from before the last rotation are still accepted{}. Give clients new certificates, then \
+             run `bascule cluster rotation retire` (docs/operate/rotation.md)",
+            deadline.unwrap_or_else(|| ", also from a removed node".to_owned())
+        )
+    })
 }
 
 /// Names the nodes that cannot reach a target that others reach, if there are any.

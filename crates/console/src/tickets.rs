@@ -92,7 +92,8 @@ impl Tickets {
         let plain =
             serde_json::to_vec(&Ticket { login: portable, certificate, started_ms: ticket.started_ms, sealed: None })
                 .ok()?;
-        Some(URL_SAFE_NO_PAD.encode(self.services.sessions.encrypt(&binding(token, path), &plain).ok()?))
+        let expires = ticket.started().plus(SESSION_MS);
+        Some(URL_SAFE_NO_PAD.encode(self.services.sessions.issue(&binding(token, path), &plain, expires).ok()?))
     }
 
     pub(crate) fn open(&self, cookie: SessionCookie<'_>, path: &str) -> Option<Ticket> {

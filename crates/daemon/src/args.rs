@@ -66,7 +66,8 @@ pub enum Verb {
     /// Renew the node, server and operator certificates and re-sign the revocation list. A running daemon reloads them
     /// automatically.
     Renew(ConfigArgs),
-    /// Issue a client certificate from the cluster CA. Works offline on any machine that has `authority.key`.
+    /// Issue a client certificate from the cluster CA. Works while the node is stopped. The node puts the certificate on
+    /// record when it runs.
     Issue(Issue),
     /// Revoke a certificate issued by the cluster CA. This node rejects the certificate and notifies the other nodes.
     Revoke(Revoke),

@@ -7,6 +7,7 @@
 pub mod admission;
 pub mod cert_watcher;
 pub mod certificates;
+pub mod issued;
 mod join_record;
 pub mod key_providers;
 pub mod listener_certificates;

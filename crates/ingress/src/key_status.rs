@@ -30,6 +30,8 @@ pub struct KeySummary {
     pub accepts_old_sessions: bool,
     /// The CAs, newest first.
     pub authorities: Vec<ClusterAuthority>,
+    /// Their DER-encoded names, in the same order.
+    pub issuers: Vec<Vec<u8>>,
     /// The DER-encoded names of the CAs that are older than the active one.
     pub old_issuers: Vec<Vec<u8>>,
     /// The names of the external providers, which can be signers.

@@ -20,6 +20,7 @@ mod policy_review;
 pub mod ports;
 pub mod routes;
 pub mod services;
+mod session_record;
 pub mod sessions;
 pub mod signed;
 pub mod stack;

@@ -108,7 +108,10 @@ impl SignedApi {
     ) -> Result<SignedCaller, Refusal> {
         let view = self.view()?;
         let found = match session_token {
-            Some(token) => self.decrypt_token(key_id, token),
+            Some(token) => {
+                self.await_record_of(token).await;
+                self.decrypt_token(key_id, token)
+            }
             None => {
                 let key = access_keys::decrypt(&self.services.crypto, &view, key_id).await;
                 let key = key.map_err(|error| errors::crypto_error(&error))?.filter(|key| key.active);

@@ -5,10 +5,11 @@
 //! key, so a zero nonce is safe.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bascule_model::ambient::Entropy;
 use bascule_model::id::ClusterId;
+use bascule_model::time::Millis;
 use parking_lot::RwLock;
 use zeroize::Zeroizing;
 
@@ -22,11 +23,22 @@ const SALT_BYTES: usize = 32;
 const HEAD_BYTES: usize = 1 + SALT_BYTES + COMMITMENT_BYTES;
 const LABEL: &str = "bascule session token";
 
+/// The cluster's record of the tokens that it has issued. It tells them from forgeries once a key is exposed.
+pub trait SessionRecord: Send + Sync {
+    /// Puts the digest of a new token on record.
+    fn add(&self, digest: [u8; 32], expires: Millis);
+    /// Whether an authentic token is accepted. `is_active_key` says whether its key is the one that encrypts now.
+    fn accepts(&self, digest: &dyn Fn() -> [u8; 32], is_active_key: bool) -> bool;
+    /// Whether any key is exposed.
+    fn is_enforced(&self) -> bool;
+}
+
 /// Encrypts and decrypts session tokens.
 pub struct SessionKeys {
     cluster: ClusterId,
     secrets: RwLock<KeySet<Secret>>,
     entropy: Arc<dyn Entropy>,
+    record: OnceLock<Arc<dyn SessionRecord>>,
 }
 
 impl SessionKeys {
@@ -34,7 +46,36 @@ impl SessionKeys {
     /// purposes too.
     #[must_use]
     pub fn new(cluster: ClusterId, shared: &Secret, entropy: Arc<dyn Entropy>) -> Self {
-        Self { cluster, secrets: RwLock::new(KeySet::of(derive(cluster, shared))), entropy }
+        Self { cluster, secrets: RwLock::new(KeySet::of(derive(cluster, shared))), entropy, record: OnceLock::new() }
+    }
+
+    /// From now on, records issued tokens, and refuses those that `record` does not accept. Only the first call has an
+    /// effect.
+    pub fn require_record(&self, record: Arc<dyn SessionRecord>) {
+        self.record.get_or_init(|| record);
+    }
+
+    /// Encrypts a token like [`SessionKeys::encrypt`], and puts it on record until it expires.
+    ///
+    /// # Errors
+    /// Fails like [`SessionKeys::encrypt`].
+    pub fn issue(&self, bearer: &str, claims: &[u8], expires: Millis) -> Result<Vec<u8>, Error> {
+        let token = self.encrypt(bearer, claims)?;
+        if let Some(record) = self.record.get() {
+            record.add(digest(&token), expires);
+        }
+        Ok(token)
+    }
+
+    /// Whether a token is from an exposed key and not on record. Its record may still be on the way from another node.
+    #[must_use]
+    pub fn lacks_record(&self, token: &[u8]) -> bool {
+        self.record.get().is_some_and(|record| record.is_enforced())
+            && self.find_key(token).is_ok_and(|(_, is_active_key)| !self.is_accepted(token, is_active_key))
+    }
+
+    fn is_accepted(&self, token: &[u8], is_active_key: bool) -> bool {
+        self.record.get().is_none_or(|record| record.accepts(&|| digest(token), is_active_key))
     }
 
     pub(crate) fn set_keys(&self, keys: KeySet<&Secret>) {
@@ -65,9 +106,16 @@ impl SessionKeys {
     /// Decrypts a token presented by the certificate identity `bearer`.
     ///
     /// # Errors
-    /// Fails with [`DecryptError::Unauthentic`] if the token is malformed or belongs to another cluster or bearer, or with
-    /// [`DecryptError::UnknownVersion`].
+    /// Fails with [`DecryptError::Unauthentic`] if the token is malformed, lacks a record that it needs, or belongs to
+    /// another cluster or bearer, or with [`DecryptError::UnknownVersion`].
     pub fn decrypt(&self, bearer: &str, token: &[u8]) -> Result<Zeroizing<Vec<u8>>, DecryptError> {
+        let (subkey, is_active_key) = self.find_key(token)?;
+        let claims = subkey.decrypt(0, &associated(bearer), &token[HEAD_BYTES..])?;
+        if self.is_accepted(token, is_active_key) { Ok(claims) } else { Err(DecryptError::Unauthentic) }
+    }
+
+    /// Returns the key that a token commits to, and whether that derives from the active secret.
+    fn find_key(&self, token: &[u8]) -> Result<(Subkey, bool), DecryptError> {
         let (&format, rest) = token.split_first().ok_or(DecryptError::Unauthentic)?;
         if format != FORMAT {
             return Err(DecryptError::UnknownVersion { version: format });
@@ -76,11 +124,11 @@ impl SessionKeys {
             return Err(DecryptError::Unauthentic);
         }
         let (salt, rest) = rest.split_first_chunk::<SALT_BYTES>().ok_or(DecryptError::Unauthentic)?;
-        let (commitment, body) = rest.split_first_chunk::<COMMITMENT_BYTES>().ok_or(DecryptError::Unauthentic)?;
+        let (commitment, _) = rest.split_first_chunk::<COMMITMENT_BYTES>().ok_or(DecryptError::Unauthentic)?;
         let secrets = self.secrets.read();
-        let mut subkeys = secrets.iter().filter_map(|secret| self.subkey(secret, salt).ok());
-        let subkey = subkeys.find(|subkey| subkey.commits_to(commitment)).ok_or(DecryptError::Unauthentic)?;
-        subkey.decrypt(0, &associated(bearer), body)
+        let mut subkeys =
+            secrets.iter().enumerate().filter_map(|(at, secret)| Some((self.subkey(secret, salt).ok()?, at == 0)));
+        subkeys.find(|(subkey, _)| subkey.commits_to(commitment)).ok_or(DecryptError::Unauthentic)
     }
 
     fn subkey(&self, secret: &Secret, salt: &[u8; SALT_BYTES]) -> Result<Subkey, Error> {
@@ -90,6 +138,10 @@ impl SessionKeys {
 
 fn derive(cluster: ClusterId, shared: &Secret) -> Secret {
     Secret::new(cipher::hmac_sha256(shared.expose(), &[LABEL.as_bytes(), &cluster.0]))
+}
+
+fn digest(token: &[u8]) -> [u8; 32] {
+    cipher::digest(LABEL, &[token])
 }
 
 fn associated(bearer: &str) -> Vec<u8> {

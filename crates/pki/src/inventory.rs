@@ -133,8 +133,12 @@ pub struct Issuance {
 pub fn issuance(pem: &str) -> Result<Issuance, Error> {
     let bad = || Error::BadPem { what: "certificate" };
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
-    let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| bad())?;
-    let CertInfo { serial, uris, dns, .. } = parse_der(&der)?;
+    issuance_of_der(&der)
+}
+
+pub(crate) fn issuance_of_der(der: &CertificateDer<'_>) -> Result<Issuance, Error> {
+    let (_, certificate) = X509Certificate::from_der(der).map_err(|_| Error::BadPem { what: "certificate" })?;
+    let CertInfo { serial, uris, dns, .. } = parse_der(der)?;
     let identity = uris.into_iter().chain(dns).next().unwrap_or_default();
     Ok(Issuance { issuer: certificate.issuer().to_string(), serial: normalize_serial(&serial).to_vec(), identity })
 }

@@ -27,6 +27,7 @@ mod optional_client;
 pub mod peer;
 pub mod peering;
 pub mod pem;
+pub mod recorded;
 pub mod request;
 pub mod revoked;
 pub mod role;

@@ -31,6 +31,7 @@ pub struct TlsPeer {
     pub role: Option<Box<(RoleNames, [u8; 32])>>,
     uris: Vec<String>,
     issuer: Vec<u8>,
+    issuers_above: Vec<Vec<u8>>,
     chain: Arc<[CertificateDer<'static>]>,
     chain_until_unix_s: i64,
     // Shared by all clones, because a successful recheck applies to the whole connection.
@@ -73,8 +74,10 @@ impl TlsPeer {
         leaf::check_client_cert(leaf)?;
         let info = inventory::parse_der(leaf)?;
         let mut until = info.not_after_unix_s;
+        let mut issuers_above = Vec::new();
         for above in &chain[1..] {
             until = until.min(inventory::parse_der(above)?.not_after_unix_s);
+            issuers_above.push(inventory::issuer_and_serial(above)?.0);
         }
         Ok(Self {
             fingerprint_sha256: sha256(leaf)?,
@@ -87,6 +90,7 @@ impl TlsPeer {
             dns: info.dns,
             uris: info.uris,
             issuer: inventory::issuer_and_serial(leaf)?.0,
+            issuers_above,
             chain: chain.iter().map(|der| der.clone().into_owned()).collect(),
             chain_until_unix_s: until,
             generation: Arc::new(AtomicU64::new(generation)),
@@ -96,6 +100,20 @@ impl TlsPeer {
     /// Returns the leaf's DER-encoded issuer name.
     pub fn issuer(&self) -> &[u8] {
         &self.issuer
+    }
+
+    /// Returns the DER-encoded issuer names of all presented certificates. The trusted CA is among them, even if the
+    /// leaf names an intermediate.
+    pub fn issuers(&self) -> impl Iterator<Item = &[u8]> {
+        std::iter::once(&self.issuer).chain(&self.issuers_above).map(Vec::as_slice)
+    }
+
+    /// Returns the leaf's issuer, serial number and first name.
+    ///
+    /// # Errors
+    /// Fails if the leaf cannot be parsed.
+    pub fn issuance(&self) -> Result<inventory::Issuance, Error> {
+        inventory::issuance_of_der(self.chain.first().ok_or(Error::Empty { what: "certificate chain" })?)
     }
 
     pub(crate) fn chain(&self) -> &[CertificateDer<'static>] {

@@ -18,6 +18,7 @@ use crate::delegation::delegate_signature_checks;
 use crate::error::Error;
 use crate::inventory;
 use crate::limits::{PARSED_SERIAL_MAX_CHARS, SERIAL_MAX_BYTES};
+use crate::recorded::RecordGate;
 
 /// The serial numbers that a CA, or a CA and its successors, have revoked.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -102,6 +103,8 @@ pub(crate) struct DenyList {
     pub(crate) listed: Arc<[RevokedSerials]>,
     /// Revocations from the cluster, shared by all configuration generations.
     pub(crate) replicated: Arc<ArcSwap<RevokedSerials>>,
+    /// Refuses what is not on record. Shared like `replicated`.
+    pub(crate) record: Arc<RecordGate>,
 }
 
 impl DenyList {
@@ -148,6 +151,7 @@ impl ClientCertVerifier for RevocationVerifier {
         if self.denied.contains(&issuer, &serial) {
             return Err(rustls::Error::InvalidCertificate(CertificateError::Revoked));
         }
+        self.denied.record.verify(leaf, above)?;
         Ok(verified)
     }
 

@@ -3,7 +3,7 @@
 //! It has two URIs, the session's ARN and its encrypted claims. A certificate with two URIs has no identity, so no user
 //! can claim it, and a node that does not know this form refuses it.
 //!
-//! Nothing is stored for a login, and clients need only mutual TLS. The claims are bound to the certificate's key,
+//! Only a digest is stored for a login, and clients need only mutual TLS. The claims are bound to the certificate's key,
 //! so another trusted CA can neither make nor copy a session.
 
 use base64::Engine as _;

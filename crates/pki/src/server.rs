@@ -21,6 +21,7 @@ use crate::material::{ClockAdapter, TlsMaterial, TlsSource, alpn, now_unix_s, pr
 use crate::optional_client::OptionalClient;
 use crate::peer::TlsPeer;
 use crate::peering::PeerConfigs;
+use crate::recorded::RecordCheck;
 use crate::revoked::{DenyList, RevocationVerifier, RevokedSerials};
 use crate::server_certificate::ListenerCertificates;
 use crate::stream::{TlsStream, unbuffered};
@@ -33,8 +34,8 @@ pub struct ServerTls {
     source: Mutex<(TlsSource, FileWatch)>,
     clock: Arc<dyn Clock>,
     audience: Audience,
-    // The cluster's revocations, shared by the current and all future configurations.
-    revoked: Arc<ArcSwap<RevokedSerials>>,
+    // What the cluster refuses, shared by the current and all future configurations.
+    shared: DenyList,
 }
 
 /// The kind of client that a listener serves.
@@ -87,10 +88,10 @@ impl ServerTls {
     pub(crate) fn load_for(audience: Audience, source: TlsSource, clock: Arc<dyn Clock>) -> Result<Self, Error> {
         let mut watch = FileWatch::default();
         watch.mark_loaded(stamps(&source));
-        let revoked = Arc::<ArcSwap<RevokedSerials>>::default();
-        let first = LoadedServerTls::from_source(&source, &clock, &audience, &revoked, 1)?;
+        let shared = DenyList::default();
+        let first = LoadedServerTls::from_source(&source, &clock, &audience, &shared, 1)?;
         let (current, source) = (ArcSwap::from_pointee(first), Mutex::new((source, watch)));
-        Ok(Self { current, source, clock, audience, revoked })
+        Ok(Self { current, source, clock, audience, shared })
     }
 
     /// The configuration in use now.
@@ -142,14 +143,20 @@ impl ServerTls {
     /// Replaces the cluster's revocation set; the source's revocation lists still apply. New handshakes see it
     /// immediately, and open connections at their next [`ServerTls::recheck`].
     pub fn set_revoked(&self, revoked: RevokedSerials) {
-        self.revoked.store(Arc::new(revoked));
+        self.shared.replicated.store(Arc::new(revoked));
+    }
+
+    /// From now on, refuses the certificates that `check` does not accept, also on open connections. Only the first
+    /// call has an effect.
+    pub fn require_record(&self, check: RecordCheck) {
+        self.shared.record.set(check);
     }
 
     /// Returns whether this listener trusts the CA passed to [`ServerTls::set_revoked`]. If not, those revocations have no
     /// effect here.
     #[must_use]
     pub fn trusts_revoking_authority(&self) -> bool {
-        let revoked = self.revoked.load();
+        let revoked = self.shared.replicated.load();
         self.current.load().verifier.root_hint_subjects().iter().any(|root| revoked.is_by(root.as_ref()))
     }
 
@@ -206,6 +213,9 @@ impl ServerTls {
         if loaded.denied.contains(peer.issuer(), &peer.serial) {
             return Err(Error::Refused(HandshakeRejection::Revoked));
         }
+        if !loaded.denied.record.accepts(peer) {
+            return Err(Error::Refused(HandshakeRejection::NotOnRecord));
+        }
         if peer.generation() == loaded.generation && now <= peer.chain_until_unix_s() && now < loaded.crls_until_unix_s
         {
             return Ok(());
@@ -246,7 +256,7 @@ impl ServerTls {
     fn swap(&self, source: &TlsSource, watch: &mut FileWatch) -> Result<(), Error> {
         // Record the files' metadata before reading them, so that a concurrent write is detected next time.
         watch.mark_loaded(stamps(source));
-        match LoadedServerTls::from_source(source, &self.clock, &self.audience, &self.revoked, self.generation() + 1) {
+        match LoadedServerTls::from_source(source, &self.clock, &self.audience, &self.shared, self.generation() + 1) {
             Ok(next) => {
                 self.current.store(Arc::new(next));
                 Ok(())
@@ -291,7 +301,7 @@ impl LoadedServerTls {
         source: &TlsSource,
         clock: &Arc<dyn Clock>,
         audience: &Audience,
-        replicated: &Arc<ArcSwap<RevokedSerials>>,
+        shared: &DenyList,
         generation: u64,
     ) -> Result<Self, Error> {
         let material = source.load(now_unix_s(clock.as_ref()))?;
@@ -308,7 +318,7 @@ impl LoadedServerTls {
         }
         let verifier = verifier.build().map_err(|error| Error::Tls(rustls::Error::General(error.to_string())))?;
         let chain_alone: Arc<dyn ClientCertVerifier> = Arc::new(CallerVerifier(verifier));
-        let denied = DenyList { listed: revoked.into(), replicated: Arc::clone(replicated) };
+        let denied = DenyList { listed: revoked.into(), ..shared.clone() };
         let verifier: Arc<dyn ClientCertVerifier> =
             Arc::new(RevocationVerifier { chain: Arc::clone(&chain_alone), denied: denied.clone() });
         let (versions, protocols) = match audience {

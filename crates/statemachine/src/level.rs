@@ -122,6 +122,8 @@ pub enum Feature {
     Growth,
     /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
     History,
+    /// Certificates and sessions are on record, only those outlast a removal, and exposed keys have a deadline.
+    IssuedCredentials,
     /// Logins to Kafka with SASL extensions, and with AWS credentials.
     KafkaLogins,
     /// Aliases of keys, and aliases such as `alias/aws/sqs` for the default encryption.
@@ -314,6 +316,7 @@ impl Feature {
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::Rewrapping => 4,
+            Self::IssuedCredentials => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,

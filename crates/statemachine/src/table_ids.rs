@@ -67,6 +67,8 @@ pub enum Table {
     RevokedCertificates = 43,
     /// Control: (node id, log) → the head of an audit log. Never deleted.
     AuditAnchors = 44,
+    /// Control: (whether short-lived, expiry, start of the digest) → an issued certificate or session.
+    IssuedCredentials = 50,
 
     /// Shard: (sequence) → event that is still needed for delivery.
     Events = 64,
@@ -143,7 +145,7 @@ pub enum Table {
 
 impl Table {
     /// All tables, sorted by number.
-    pub const ALL: [Self; 64] = [
+    pub const ALL: [Self; 65] = [
         Self::Meta,
         Self::Buses,
         Self::Rules,
@@ -174,6 +176,7 @@ impl Table {
         Self::Assignments,
         Self::RevokedCertificates,
         Self::AuditAnchors,
+        Self::IssuedCredentials,
         Self::Events,
         Self::Refs,
         Self::Lanes,

@@ -16,6 +16,7 @@ mod entries;
 pub mod freshness;
 pub mod group_selector;
 pub mod iam_index;
+pub mod issued;
 pub mod key_path;
 pub mod keys;
 pub mod limits;
@@ -58,6 +59,7 @@ use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::level::Feature;
 
 use crate::iam_index::IamIndex;
+use crate::issued::Issued;
 use crate::membership::Members;
 use crate::persistent::Map;
 use crate::regions::{Regions, Side};
@@ -89,6 +91,8 @@ pub struct View {
     pub members: Members,
     /// Revoked certificates.
     pub revocations: Revocations,
+    /// The record of issued certificates and sessions.
+    pub issued: Issued,
     /// Customer-managed keys and data keys.
     pub keys: KeyIndex,
     /// Set only by `basculed dev --emulator`, which accepts what tests make up. Nothing that is stored sets it.
@@ -154,6 +158,7 @@ impl View {
         let rows = rows.chain(state.join_tokens.into_values().map(Row::JoinToken));
         let rows = rows.chain(state.assignments.into_values().map(Row::Assignment));
         let rows = rows.chain(state.revoked.into_values().map(Row::RevokedCertificate));
+        let rows = rows.chain(state.issued.into_values().map(Row::IssuedCredential));
         let rows = rows.chain(state.audit_anchors.into_values().map(Row::AuditAnchor));
         for row in rows {
             view.upsert(row);
@@ -201,6 +206,7 @@ impl View {
         for effect in effects {
             match effect {
                 Effect::Upsert(row) => self.upsert(*row),
+                Effect::ExpireCredential(digest) => self.issued.delete(&digest),
                 Effect::Delete { kind, uid } => self.delete(kind, uid),
             }
         }
@@ -252,7 +258,10 @@ impl View {
             self.keys.put_resource(row);
         }
         match row {
-            Row::Cluster(row) => self.cluster = Cluster::from_row(&row).map(Arc::new),
+            Row::Cluster(row) => {
+                self.cluster = Cluster::from_row(&row).map(Arc::new);
+                self.issued.state = row.issued.map(|state| *state).unwrap_or_default();
+            }
             Row::Bus(row) => self.put_bus(row),
             Row::Rule(row) => self.put_rule(row),
             Row::Target(row) => self.put_target(row),
@@ -290,6 +299,7 @@ impl View {
             Row::JoinToken(row) => self.members.put_token(row),
             Row::Assignment(row) => self.members.put_assignment(&row),
             Row::RevokedCertificate(row) => self.revocations.put(row),
+            Row::IssuedCredential(row) => self.issued.put(row),
             Row::AuditAnchor(row) => drop(self.audit_anchors.insert((NodeId(row.node), row.data), row)),
         }
     }

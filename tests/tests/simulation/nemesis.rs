@@ -338,7 +338,8 @@ impl Nemesis {
 
     /// Asks a node to leave, which it does if enough others remain.
     async fn leave(&self, id: NodeId) {
-        let change = ChangeNode { node: id.0, state: NodeState::Leaving.into(), without_redundancy: false };
+        let change =
+            ChangeNode { node: id.0, state: NodeState::Leaving.into(), without_redundancy: false, kept_certificate: 0 };
         let answer = self.propose(Kind::ChangeNode(change)).await;
         self.client.history.line(&format!("node {} leaves: {:?}", id.0, answer.map(|reply| reply.outcome)));
     }

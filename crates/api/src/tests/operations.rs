@@ -353,7 +353,15 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ListUpgradeChanges", false),
         ],
     ),
-    ("bascule.admin.v1.Certificates", &[("RevokeCertificate", true), ("ListRevokedCertificates", false)]),
+    (
+        "bascule.admin.v1.Certificates",
+        &[
+            ("RevokeCertificate", true),
+            ("ListRevokedCertificates", false),
+            ("ListIssuedCertificates", false),
+            ("CloseFirstUseWindow", true),
+        ],
+    ),
     ("bascule.admin.v1.Console", &[("CreateConsoleLink", false)]),
     ("bascule.admin.v1.RoleTokens", &[("DescribeRoleTokenIssuer", false), ("RotateRoleTokenKey", true)]),
     (
@@ -364,6 +372,7 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("RewrapUnderRootKey", true),
             ("DestroyOldRootKeys", true),
             ("RetireOldKeys", true),
+            ("PostponeRetirement", true),
         ],
     ),
     (

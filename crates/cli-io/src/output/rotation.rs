@@ -1,6 +1,6 @@
 //! Output for the rotation of the cluster's keys.
 
-use bascule_api::admin::v1::{AwaitedNode, DescribeRotationResponse, RotationStep};
+use bascule_api::admin::v1::{AwaitedNode, DescribeRotationResponse, ExposedKeys, RotationStep};
 
 use crate::output::record::Record;
 use crate::output::{CommandOutput, OutputBlock, whole_rows};
@@ -29,8 +29,32 @@ pub fn status(status: &DescribeRotationResponse) -> CommandOutput {
         lines.extend(status.old_clients.iter().map(|client| format!("  needs a new certificate: {client}")));
         lines.push("to end that, run `bascule cluster rotation retire` (docs/operate/rotation.md)".to_owned());
     }
+    lines.extend(status.exposed_keys.iter().flat_map(exposure));
+    if status.records_first_use() {
+        let line = "certificates from before the upgrade are recorded at their first use: when `bascule certificate \
+                    issued` lists all your clients, run `bascule certificate close-window`";
+        lines.push(line.to_owned());
+    }
     parts.push(OutputBlock::Block(lines));
     CommandOutput::new(parts, Record::with_empty_lists(status))
+}
+
+fn exposure(exposed: &ExposedKeys) -> Vec<String> {
+    let deadline = Record::of(exposed).get("RetirementTime").map(ToString::to_string).unwrap_or_default();
+    let mut lines = vec![
+        "a removed node has the earlier keys, so they count only for certificates and sessions on record".to_owned(),
+        format!("the cluster retires them at {deadline}, unless you run `bascule cluster rotation postpone`"),
+    ];
+    if !exposed.postponement_reason.is_empty() {
+        lines.push(format!("  postponed because: {}", exposed.postponement_reason.escape_debug()));
+    }
+    lines.extend(exposed.exposed_certificates.iter().map(|serial| {
+        format!(
+            "a removed node has the key of an operator certificate that is still accepted: get another with `basculed \
+             issue --operator`, then run `bascule certificate revoke {serial}`"
+        )
+    }));
+    lines
 }
 
 /// The current step and the nodes that it waits for.

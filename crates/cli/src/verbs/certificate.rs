@@ -1,10 +1,12 @@
-//! `bascule certificate`: revoke, list.
+//! `bascule certificate`: lists and revokes the certificates of the cluster's CA.
 
 use std::path::Path;
 
 use clap::Args;
 
-use bascule_api::admin::v1::{ListRevokedCertificatesRequest, RevokeCertificateRequest};
+use bascule_api::admin::v1::{
+    CloseFirstUseWindowRequest, ListIssuedCertificatesRequest, ListRevokedCertificatesRequest, RevokeCertificateRequest,
+};
 use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
@@ -25,6 +27,11 @@ commands! {
     /// List revoked certificates
     List {} reading ListRevokedCertificatesRequest {} all revoked_certificates
     => certificate::revoked;
+    /// List the unexpired certificates on record
+    Issued {} reading ListIssuedCertificatesRequest {} all issued_certificates
+    => certificate::issued;
+    /// Stop recording certificates from before the upgrade at their first use. This cannot be undone
+    CloseWindow(it: WriteArgs) => close_window(it, ctx).await;
 }
 
 /// The certificate to revoke.
@@ -84,6 +91,16 @@ async fn revoke(it: Revoke, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         outcome.view.add(OutputBlock::Line(warning.to_owned()));
     }
     Ok(outcome)
+}
+
+async fn close_window(writing: WriteArgs, ctx: &CliContext) -> Result<CliOutcome, Error> {
+    let client = ctx.connector.connect().await?;
+    let response = send_change!(client, writing, CloseFirstUseWindowRequest {});
+    let text = match writing.validate_only {
+        true => "the window would be closed",
+        false => "the window is closed: certificates are no longer recorded at their first use",
+    };
+    Ok(CliOutcome::changed(text.to_owned(), Record::new(), response.control_index))
 }
 
 #[cfg(test)]

@@ -34,7 +34,7 @@ const CLEANUP_NOTICE: [&str; 6] = [
     "  1. wait for that with `bascule cluster rotation status --wait 600`",
     "  2. when that succeeds, save `keys.root` again from a node that stays, unless you have a recovery key: older copies do not open new data or new backups",
     "  3. destroy the removed node's data folder, keys and `tls.folder`, but not those of its replacement",
-    "  4. its files can pass as a client until you retire the old keys: see docs/troubleshooting.md#node-removed",
+    "  4. replace all access keys, and give clients new certificates before the old keys are retired: see docs/troubleshooting.md#node-removed",
 ];
 
 /// Returns the cleanup instructions for a removed node.

@@ -42,6 +42,7 @@ use crate::services::regions::Regions;
 use crate::telemetry::metrics;
 use crate::trust::admission::JoinHandler;
 use crate::trust::cert_watcher::CertWatcher;
+use crate::trust::issued::IssuedRecord;
 use crate::trust::peer_setup::PeerSetup;
 
 /// The Raft groups and the services built directly on them.
@@ -66,6 +67,8 @@ pub struct BaseServices {
     pub peer: Option<(SocketAddr, String)>,
     /// Describes this node's root key and CAs.
     pub key_status: Arc<KeyStatus>,
+    /// The record of issued certificates and sessions.
+    pub issued: Arc<IssuedRecord>,
     /// The certificates for peer connections.
     pub peer_tls: Option<Arc<PeerTls>>,
     /// The audit logs.
@@ -132,7 +135,11 @@ impl BaseServices {
         groups.set_query_handler(&leader_queries);
         let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
-        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), air, runtimes);
+        let key_status = KeyStatus::new(Arc::clone(&air.clock));
+        let (renewal, clock) = (Arc::clone(&bootstrap.renewal), Arc::clone(&air.clock));
+        let issued = IssuedRecord::new(identity.node, Arc::clone(&view_store), Arc::clone(&key_status), renewal, clock);
+        issued.enforce(&bootstrap.tls, peer_setup.tls.as_ref().map(|tls| &**tls.material()), &bootstrap.keys.sessions);
+        serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), &issued, air, runtimes);
         let propose = auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _));
         let put = put_service(&view_store, bootstrap, propose, (steps, settings.limits.shared), air, meter, runtimes);
         Ok(Self {
@@ -146,7 +153,8 @@ impl BaseServices {
             put: Arc::new(put),
             bus_rates: Arc::new(BusRates::new(settings.limits.bus_events_per_second)),
             peer: peer_setup.peer_address,
-            key_status: KeyStatus::new(Arc::clone(&air.clock)),
+            key_status,
+            issued,
             peer_tls: peer_setup.tls,
             audit: Arc::clone(&databases.audit),
             audit_copies,
@@ -226,6 +234,7 @@ fn serve_peers(
     settings: &Settings,
     bootstrap: &Bootstrap,
     (groups, view_store, auditor): (&Arc<Groups>, &Arc<ViewStore>, &Arc<Auditor>),
+    issued: &Arc<IssuedRecord>,
     env: &Env,
     runtimes: &Runtimes,
 ) {
@@ -236,6 +245,7 @@ fn serve_peers(
         renewal: Arc::clone(&bootstrap.renewal),
         groups: Arc::clone(groups),
         auditor: Arc::clone(auditor),
+        issued: Arc::clone(issued),
         view_store: Arc::clone(view_store),
         spawn: runtimes.groups(),
         clock: Arc::clone(&env.clock),

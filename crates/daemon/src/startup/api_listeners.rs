@@ -29,6 +29,7 @@ use crate::services::bootstrap::Bootstrap;
 use crate::services::features;
 use crate::services::observers::Observers;
 use crate::trust::certificates::role::RoleSigner;
+use crate::trust::issued::workloads::RecordingSigner;
 
 /// The bound addresses of the listeners.
 #[derive(Debug, Clone, Copy)]
@@ -196,10 +197,13 @@ fn api_services(
         token_issuer: services.token_issuer.clone(),
         console_links: None,
         backups: Arc::new(backups.clone()),
-        role_certificates: Arc::new(RoleSigner {
-            renewal: Arc::clone(&bootstrap.renewal),
-            env: env.clone(),
-            spawn: runtimes.tasks(),
+        role_certificates: Arc::new(RecordingSigner {
+            signer: Arc::new(RoleSigner {
+                renewal: Arc::clone(&bootstrap.renewal),
+                env: env.clone(),
+                spawn: runtimes.tasks(),
+            }),
+            record: Arc::clone(&services.issued),
         }),
         clock: Arc::clone(&env.clock),
         spawn: runtimes.tasks(),

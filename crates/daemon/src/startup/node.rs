@@ -38,6 +38,7 @@ use crate::services::{cluster_init, features, regions, rotation};
 use crate::startup::api_listeners::{self, ApiListeners, bind_if_set};
 use crate::telemetry;
 use crate::telemetry::metrics::MetricsRegistry;
+use crate::trust::issued::recorder::IssuedRecorder;
 use crate::trust::revocations::{RevocationEnforcer, RevocationStatus};
 
 /// The services of a running node.
@@ -49,6 +50,7 @@ pub struct RunningNode {
     pub region: Option<SocketAddr>,
     /// The cluster-wide revocation status.
     pub revocations: Arc<RevocationStatus>,
+    recorder: Arc<IssuedRecorder>,
     observers: Observers,
     /// The evaluation of alarms, the discovery of schemas, the measurement of quotas, and scheduled backups.
     tasks: [ServiceHandle; 4],
@@ -113,6 +115,7 @@ impl RunningNode {
         // Certificates that were revoked while this node was down must be rejected before the view authorizes calls.
         enforcer.apply();
         services.view_store.freshness().confirmed(confirmed);
+        let recorder = record_issued(bootstrap, &services, runtimes).await;
         rotation::start(rotated, bootstrap, &services, meter, runtimes.tasks());
         start_member_tasks(settings, folder, bootstrap, &services, meter, runtimes);
         let freshness = start_view_tasks(folder, bootstrap, &services, env, meter, runtimes);
@@ -131,7 +134,7 @@ impl RunningNode {
         let quotas = quotas::start(&services, Arc::clone(&databases.rows) as _, env, meter, runtimes);
         let backups = crate::maintenance::backup::scheduled::start(settings, &api.backups, runtimes)?;
         let tasks = [alarms, observers.start_discovery(&services, runtimes), quotas, backups];
-        Ok(Self { services, api, region, revocations, observers, tasks, links, delivery, freshness })
+        Ok(Self { services, api, region, revocations, recorder, observers, tasks, links, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -142,7 +145,7 @@ impl RunningNode {
 
     /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
-        let Self { services, observers, tasks, api, links, delivery, freshness, .. } = self;
+        let Self { services, recorder, observers, tasks, api, links, delivery, freshness, .. } = self;
         tracing::info!("no longer accepting calls");
         services.audit.stopping();
         tasks.iter().for_each(ServiceHandle::signal);
@@ -150,7 +153,8 @@ impl RunningNode {
         // Calls get the largest share, because a queue receive can wait for 20 s.
         let stopped = tokio::join!(api.handle.stop(eighth * 5), links.stop(eighth * 5));
         let mut orderly = log_stop("calls", stopped == (true, true));
-        orderly &= log_stop("deliveries", delivery.stop(eighth * 2).await);
+        let (delivered, ()) = tokio::join!(delivery.stop(eighth * 2), recorder.flush());
+        orderly &= log_stop("deliveries", delivered);
         observers.stop_delivery_log().await;
         freshness.signal();
         services.audit_copies.before_stop().await;
@@ -241,6 +245,21 @@ fn watch_disk_space(
         meter,
     );
     runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(watch.run()));
+}
+
+/// Records the certificates that were issued while the node was stopped, and starts recording new credentials.
+async fn record_issued(bootstrap: &Bootstrap, services: &BaseServices, runtimes: &Runtimes) -> Arc<IssuedRecorder> {
+    let recorder = Arc::new(IssuedRecorder {
+        record: Arc::clone(&services.issued),
+        propose: Arc::clone(&services.groups) as _,
+        auditor: Arc::clone(&services.auditor),
+        spawn: runtimes.tasks(),
+        cluster: bootstrap.identity.cluster,
+        account: bootstrap.identity.scope.account().number(),
+    });
+    recorder.flush().await;
+    runtimes.tasks().spawn(TaskKind::Maintenance, Box::pin(Arc::clone(&recorder).run()));
+    recorder
 }
 
 /// Starts enforcing certificate revocations.

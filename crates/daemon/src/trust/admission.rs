@@ -23,6 +23,7 @@ use bascule_pki::token;
 use bascule_replication::groups::Groups;
 use bascule_replication::limits::FORMAT;
 use bascule_replication::transport::admission::{Admission, JoinRefusal};
+use bascule_statemachine::codec::control::issued::CredentialKind;
 use bascule_statemachine::codec::control::{AdmitNode, Command, Kind, NodeFacts};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::secret_hash;
@@ -32,6 +33,7 @@ use bascule_view::store::ViewStore;
 use crate::disk::data_dir::NodeIdentity;
 use crate::process::error::Error;
 use crate::trust::certificates::{CertIssuer, PEER_AUTHORITY, read_optional};
+use crate::trust::issued::IssuedRecord;
 use crate::trust::join_record::JoinRecord;
 use crate::trust::renewal::RenewalService;
 
@@ -49,6 +51,8 @@ pub struct JoinHandler {
     pub groups: Arc<Groups>,
     /// Records joins and refused connections.
     pub auditor: Arc<Auditor>,
+    /// Records the certificates of new nodes.
+    pub issued: Arc<IssuedRecord>,
     /// Provides the current cluster membership.
     pub view_store: Arc<ViewStore>,
     /// Runs blocking file reads.
@@ -104,6 +108,8 @@ impl JoinHandler {
             Outcome::Dropped => return Err(not_now("the leader changed".to_owned())),
         };
         let handed = self.credentials_for(node, request.certificate_request).await?;
+        let recorded = self.issued.add_certificate(&handed.certificate, CredentialKind::Node, Some(node));
+        recorded.map_err(|error| not_now(error.to_string()))?;
         tracing::info!(peer = node.0, peer_zone = request.zone, address = request.address, "admitted a new node");
         Ok(JoinAnswer {
             node: node.0,

@@ -6,6 +6,7 @@
 
 mod external;
 pub mod issue;
+pub mod notes;
 pub mod propagation;
 pub mod renewal;
 pub mod revoke;

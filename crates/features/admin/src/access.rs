@@ -11,6 +11,7 @@ requires_permission! {
     CreateBackup | DescribeCluster | DescribeClusterSettings | UpdateClusterSettings | ListNodes | CreateJoinToken
     | ListJoinTokens | DeleteJoinToken | FinishUpgrade | HoldUpgrade | ResumeUpgrade | StartRotation
     | GrowCluster | DescribeRotation | RetireOldKeys | RevokeCertificate | ListRevokedCertificates: scope.whole_cluster();
+    ListIssuedCertificates | CloseFirstUseWindow | PostponeRetirement: scope.whole_cluster();
     DrainNode | ResumeNode | RemoveNode | CanStopNode: scope.cluster_node(request.node_id);
     // With a majority this is an ordinary backup, so a policy that denies those must deny it too.
     CreateEmergencyBackup: scope.whole_cluster() => {

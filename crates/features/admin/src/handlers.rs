@@ -8,3 +8,4 @@ mod backups;
 mod certificates;
 mod cluster;
 mod console;
+mod issued;

@@ -12,5 +12,6 @@ bascule_handlers::feature! {
     DescribeClusterSettings UpdateClusterSettings DescribeCluster CreateBackup
     CreateEmergencyBackup ListNodes CreateJoinToken ListJoinTokens DeleteJoinToken FinishUpgrade HoldUpgrade
     ResumeUpgrade RevokeCertificate ListRevokedCertificates StartRotation DescribeRotation RetireOldKeys
+    ListIssuedCertificates CloseFirstUseWindow PostponeRetirement
     CreateConsoleLink DrainNode ResumeNode RemoveNode CanStopNode GrowCluster
 }

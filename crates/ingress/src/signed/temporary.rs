@@ -1,4 +1,4 @@
-//! Temporary credentials. Nothing is stored: the session token holds the secret and the principal, encrypted with a cluster key.
+//! Temporary credentials. Only a digest is stored: the session token holds the secret and the principal, encrypted with a cluster key.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::limits::{SESSION_LIMIT_SECONDS, SESSION_MIN_SECONDS, USER_SESSION_LIM
 use crate::sessions::first_session;
 use crate::signed::{SignedApi, SignedCaller, invalid_credentials};
 use crate::stack::{Claims, ClientInfo, Signer, Subject, secret_guard};
-use crate::{audit, errors};
+use crate::{audit, errors, session_record};
 
 /// Credentials that expire.
 pub struct TemporaryCredentials {
@@ -65,6 +65,10 @@ fn binding(key_id: &str) -> String {
 }
 
 impl SignedApi {
+    pub(super) async fn await_record_of(&self, token: &str) {
+        session_record::await_record(&self.services.sessions, &STANDARD.decode(token).unwrap_or_default()).await;
+    }
+
     pub(super) fn decrypt_token(&self, key_id: &str, token: &str) -> Option<(Signer, Secret)> {
         let plain = self.services.sessions.decrypt(&binding(key_id), &STANDARD.decode(token).ok()?).ok()?;
         let Token { signer, secret } = serde_json::from_slice(&plain).ok()?;
@@ -78,7 +82,7 @@ impl SignedApi {
         let session_arn = signer.role_session().map(Claims::arn);
         let plain = serde_json::to_vec(&Token { signer, secret: secret.reveal().to_owned() });
         let plain = plain.map_err(|_| errors::internal("cannot serialize a session token"))?;
-        let token = self.services.sessions.encrypt(&binding(&access_key_id), &plain).map_err(|error| match error {
+        let token = self.services.sessions.issue(&binding(&access_key_id), &plain, expires).map_err(|error| match error {
             KeyError::CipherRefused => Refusal::new(
                 Reason::PolicyTooLong,
                 format!("The session policy and tags do not fit in a token of {SESSION_TOKEN_LIMIT_BYTES} bytes. Shorten them."),

@@ -285,6 +285,11 @@ impl Authorized {
         self.authenticated.call().client().peer.as_ref().map(|peer| peer.issuer())
     }
 
+    /// The SHA-256 fingerprint of the caller's certificate, if it has one.
+    pub fn certificate_fingerprint(&self) -> Option<[u8; 32]> {
+        self.authenticated.call().client().peer.as_ref().map(|peer| peer.fingerprint_sha256)
+    }
+
     /// Whether this node accepts client certificates issued by the cluster CA.
     pub fn covers_own_authority(&self) -> bool {
         self.authority.tls().trusts_revoking_authority()

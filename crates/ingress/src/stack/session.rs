@@ -2,7 +2,7 @@
 //!
 //! In: a session, or a token with the identity of its bearer.
 //! Out: a token, or the caller while the session and its origin last.
-//! Never: stores a session.
+//! Never: stores more of a session than its digest.
 
 mod origin;
 
@@ -88,7 +88,7 @@ impl Claims {
         bearer: &Identity,
     ) -> Result<(String, usize), bascule_keyring::error::Error> {
         let text = serde_json::to_vec(self).map_err(|_| bascule_keyring::error::Error::CipherRefused)?;
-        let token = keys.encrypt(&bearer.to_string(), &text)?;
+        let token = keys.issue(&bearer.to_string(), &text, Millis(self.expires_ms))?;
         Ok((URL_SAFE_NO_PAD.encode(&token), token.len()))
     }
 

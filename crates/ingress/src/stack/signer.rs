@@ -49,7 +49,8 @@ impl Signer {
     /// Encrypts the session for a role certificate with this public key.
     pub(crate) fn encrypt_for_key(&self, keys: &SessionKeys, key_sha256: [u8; 32]) -> Result<Vec<u8>, String> {
         let plain = serde_json::to_vec(self).map_err(|error| error.to_string())?;
-        keys.encrypt(&binding(key_sha256), &plain).map_err(|error| error.to_string())
+        let expires = Millis(self.expires_ms.ok_or("the session has no end")?);
+        keys.issue(&binding(key_sha256), &plain, expires).map_err(|error| error.to_string())
     }
 
     /// Returns the session in the client's certificate, if that is a role certificate, and notes its origin.

@@ -157,6 +157,9 @@ impl Stack {
         if *self.draining.borrow() {
             return Err(shutting_down());
         }
+        if let Ok(Some(token)) = call.token() {
+            crate::session_record::await_record(&self.sessions, token).await;
+        }
         let is_receive = operation == Operation::ReceiveMessage;
         let Ok(_open) = (!is_receive).then(|| self.open.try_acquire()).transpose() else {
             let retry = Duration::from_millis(BUSY_RETRY_MS);

@@ -48,6 +48,7 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
          RewrapDataKeys RewrapUnderRootKey DestroyOldRootKeys \
          RotateDataKeys UpdateQuotas CreateJoinToken DeleteJoinToken FinishUpgrade HoldUpgrade ResumeUpgrade \
          RevokeCertificate StartRotation RetireOldKeys RotateRoleTokenKey DrainNode ResumeNode RemoveNode \
+         CloseFirstUseWindow PostponeRetirement \
          UpdateClusterSettings UpdateAccountQuotas AcknowledgeAuditLoss GrowCluster",
     ),
 ];

@@ -298,9 +298,12 @@ operations! {
     ResumeUpgrade "bascule:ResumeUpgrade" changes [CLUSTER];
     RevokeCertificate "bascule:RevokeCertificate" changes [CLUSTER];
     ListRevokedCertificates "bascule:ListRevokedCertificates" reads [CLUSTER];
+    ListIssuedCertificates "bascule:ListIssuedCertificates" reads [CLUSTER];
+    CloseFirstUseWindow "bascule:CloseFirstUseWindow" changes [CLUSTER];
     StartRotation "bascule:StartRotation" changes [CLUSTER];
     DescribeRotation "bascule:DescribeRotation" reads [CLUSTER];
     RetireOldKeys "bascule:RetireOldKeys" changes [CLUSTER];
+    PostponeRetirement "bascule:PostponeRetirement" changes [CLUSTER];
     DescribeRoleTokenIssuer "bascule:DescribeRoleTokenIssuer" reads [];
     RotateRoleTokenKey "bascule:RotateRoleTokenKey" changes [CLUSTER];
     CreateConsoleLink "bascule:CreateConsoleLink" reads [];

@@ -153,7 +153,12 @@ impl Groups {
         self.propose_as_cluster(
             topology,
             row.changed_at.0,
-            Kind::ChangeNode(ChangeNode { node: row.id.0, state: to.into(), without_redundancy: false }),
+            Kind::ChangeNode(ChangeNode {
+                node: row.id.0,
+                state: to.into(),
+                without_redundancy: false,
+                kept_certificate: 0,
+            }),
         )
         .await;
     }

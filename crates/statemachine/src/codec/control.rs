@@ -12,6 +12,7 @@ mod command;
 pub mod credentials;
 mod destinations;
 pub mod findings;
+pub mod issued;
 pub mod keys;
 pub mod layout;
 pub mod log_sources;

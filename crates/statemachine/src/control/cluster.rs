@@ -51,6 +51,7 @@ pub(super) fn init(
         level: init.level,
         level_build: String::new(),
         revoked_count: 0,
+        issued: None,
         rotation: None,
         ordering_since_ms: 0,
         ordering_secret: None,
@@ -119,6 +120,9 @@ pub(super) fn raise_level(
     let is_indexed = ctx.has(Feature::ResourceRelations);
     if !ctx.has(Feature::Ordering) && Feature::Ordering.is_enabled_at(raise.level) {
         ctx.meta.ordering_since_ms = ctx.now_ms;
+    }
+    if !ctx.has(Feature::IssuedCredentials) && Feature::IssuedCredentials.is_enabled_at(raise.level) {
+        ctx.meta.issued.get_or_insert_default().first_use_before_ms = ctx.now_ms;
     }
     if !ctx.has(Feature::Growth) && Feature::Growth.is_enabled_at(raise.level) {
         ctx.meta.layout.get_or_insert_default().upgraded_ms = ctx.now_ms;

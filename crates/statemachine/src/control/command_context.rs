@@ -10,6 +10,7 @@ use bascule_model::limits::Quotas;
 use bascule_model::uid::{ControlIndex, Uid};
 
 use crate::codec;
+use crate::codec::control::issued::IssuedCredential;
 use crate::codec::control::rows::{AccountCounts, DataKeyRow, DeletedKind, DeletedRow};
 use crate::codec::control::{Command, DataKey};
 use crate::control::Error;
@@ -156,6 +157,12 @@ impl<'desk, 'rows> CommandContext<'desk, 'rows> {
         self.track_fingerprint::<R>(row.key());
         self.rows.delete(row.key());
         self.effects.push(Effect::Delete { kind, uid: Uid(uid) });
+    }
+
+    /// Deletes the row of an expired credential, which has no uid.
+    pub(super) fn expire(&mut self, row: &IssuedCredential) {
+        self.rows.delete(row.key());
+        self.effects.push(Effect::ExpireCredential(row.digest.clone()));
     }
 
     fn track_fingerprint<R: StoredRow>(&mut self, key: Key) {

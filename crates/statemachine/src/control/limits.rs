@@ -41,6 +41,23 @@ pub const REVOKED_LIMIT_COUNT: u32 = 100_000;
 /// Maximum length of a revoked certificate's identity or reason.
 pub const REVOKED_TEXT_LIMIT_CHARS: usize = 256;
 
+/// Maximum credentials that one command records.
+pub const RECORD_LIMIT_COUNT: usize = 1_000;
+/// Maximum unexpired certificates on record, apart from those of workload logins.
+pub const LONG_LIVED_LIMIT_COUNT: u32 = 100_000;
+/// Maximum unexpired sessions and certificates of workload logins on record. Every node keeps them in memory.
+pub const SHORT_LIVED_LIMIT_COUNT: u32 = 250_000;
+/// Maximum length of a recorded identity or issuer, and of the reason for a postponement.
+pub const ISSUED_TEXT_LIMIT_CHARS: usize = 256;
+/// How long after a node's removal the cluster retires the keys that the node had.
+pub const EXPOSED_KEYS_DAYS: u32 = 30;
+/// A further removal replaces the CA again, and leaves clients at least this long to follow.
+pub const EXPOSED_KEYS_LEAST_DAYS: u32 = 7;
+/// How far from now one postponement can move that deadline.
+pub const POSTPONE_LIMIT_DAYS: u32 = 90;
+/// How many certificates stay valid although their holder was removed. The oldest is dropped first.
+pub const KEPT_CERTIFICATES_LIMIT_COUNT: usize = 64;
+
 const _: () = assert!(REQUESTS_SWEPT_LIMIT_ROWS > 1);
 
 /// Maximum pending event sources that one partner account offers to one customer. A limit over all partners would let

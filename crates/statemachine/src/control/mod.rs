@@ -23,9 +23,11 @@ mod document;
 pub mod encryption_key;
 mod epoch;
 mod event_source;
+mod exposure;
 mod growth;
 mod iam_commands;
 pub mod identity;
+mod issued;
 mod join;
 pub mod key_alias;
 mod layout;
@@ -236,6 +238,7 @@ fn perform(ctx: &mut CommandContext<'_, '_>, kind: &Kind, initialised: bool) -> 
         Kind::CreateJoinToken(create) => join::create(ctx, create),
         Kind::DeleteJoinToken(named) => join::delete(ctx, &named.name),
         Kind::RevokeCertificates(revoke) => certificate::revoke(ctx, revoke),
+        Kind::ChangeIssued(change) => issued::apply(ctx, change),
         Kind::AdmitNode(admit) => join::admit(ctx, admit),
         Kind::AdmitFirst(first) => membership::first(ctx, first),
         Kind::AnnounceNode(announce) => membership::announce(ctx, announce),

@@ -8,10 +8,11 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, NodeId};
 
 use crate::codec;
+use crate::codec::control::issued::{CredentialKind, IssuedCredential};
 use crate::codec::control::rotation::{RotationScope, RotationState};
 use crate::codec::control::rows::{AssignmentRow, MetaRow, NodeRow};
 use crate::codec::control::{Assignment, NodeState};
-use crate::control::{Error, pairing, rotation, state};
+use crate::control::{Error, exposure, pairing, rotation, state};
 use crate::key::Range;
 use crate::level::Feature;
 use crate::overlay::Overlay;
@@ -24,10 +25,12 @@ use crate::table_ids::Table;
 /// # Errors
 /// Fails if a row is unreadable, or if no incarnation number is left.
 pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: Millis) -> Result<Option<u16>, Error> {
-    let Some(meta) = state::meta(rows)? else { return Ok(None) };
+    let Some(mut meta) = state::meta(rows)? else { return Ok(None) };
     let incarnation = u16::try_from(meta.incarnation).ok().and_then(|last| last.checked_add(1));
     let incarnation = incarnation.ok_or(Error::Exhausted)?;
     let changed_at = ControlIndex::new(incarnation, log_index).ok_or(Error::Exhausted)?.0;
+    let gone_before: Vec<u64> =
+        state::nodes(rows)?.iter().filter(|row| row.state() == NodeState::Gone).map(|row| row.id).collect();
     for row in state::nodes(rows)? {
         let wanted = if row.id == survivor.0 { NodeState::Active } else { NodeState::Gone };
         if row.state() != wanted {
@@ -46,6 +49,17 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
     for (key, row) in rows.scan(&Range::all(Table::Resources, []), usize::MAX)? {
         if let Some(paused) = pairing::recovered(codec::decode(&row)?, changed_at)? {
             rows.put(key, codec::encode(&paused));
+        }
+    }
+    if Feature::IssuedCredentials.is_enabled_at(meta.level) {
+        let issued = meta.issued.get_or_insert_default();
+        exposure::begin(issued, now.0);
+        // The operator is in the middle of an outage, and may have only the certificate of a lost node.
+        for (_, row) in rows.scan(&Range::all(Table::IssuedCredentials, [0_u64]), usize::MAX)? {
+            let row: IssuedCredential = codec::decode(&row)?;
+            if row.kind() == CredentialKind::Operator && !gone_before.contains(&row.holder) {
+                exposure::keep(issued, row.short_id());
+            }
         }
     }
     let rotation = Feature::Rotation.is_enabled_at(meta.level).then(|| {

@@ -56,6 +56,11 @@ codes! {
     ScheduleTargets = 72, "different schedule targets per account";
     GroupCountRange = 80, "it must be {} to {}: shard groups cannot be removed";
     KeyGroupCountRange = 81, "it must be {} to {}: a cluster cannot have fewer key groups than now, or more than shard groups";
+    CertificatesOnRecord = 210, "unexpired certificates on record";
+    SessionsOnRecord = 211, "unexpired sessions and workload certificates on record";
+    NoExposedKeys = 212, "has no retirement to postpone: no removed node has keys that are still accepted.";
+    RetirementStarted = 213, "is already retiring its old keys: see `bascule cluster rotation status`.";
+    PostponementRange = 214, "it must be {} to {}: a postponement must end after the current deadline";
     RootKeyUnsettled = 220, "is rotating its keys. Wait with `bascule cluster rotation status --wait 600`, and try again.";
     RewrapNeedsKey = 221, "is {}. Both keys must be enabled for a rewrap";
 }

@@ -77,6 +77,7 @@ impl Subjects<'_> {
             // These cannot be undone, or no caller sends them at a level that has subjects.
             Kind::DeleteJoinToken(_)
             | Kind::RevokeCertificates(_)
+            | Kind::ChangeIssued(_)
             | Kind::Rotate(_)
             | Kind::RaiseLevel(_)
             | Kind::Grow(_)

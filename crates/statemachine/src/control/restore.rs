@@ -23,6 +23,8 @@ pub fn restored_row(key: &Key, row: Bytes) -> Result<Option<Bytes>, Error> {
     match key.table {
         // The new cluster must not know the original's nodes, or admit one with the original's tokens.
         Table::Nodes | Table::JoinTokens | Table::Assignments => Ok(None),
+        // It has its own CA and session keys.
+        Table::IssuedCredentials => Ok(None),
         Table::AuditAnchors => Ok(codec::decode::<AuditAnchor>(&row)?.is_restored.then_some(row)),
         Table::Meta => Ok(Some(codec::encode(&restored_meta(codec::decode(&row)?)?))),
         Table::Resources => {
@@ -73,7 +75,7 @@ fn restored_meta(meta: MetaRow) -> Result<MetaRow, Error> {
     // The new cluster has its own CA and node keys, so the original's rotations do not apply. Its choice of a signer does.
     let signer = meta.rotation.as_ref().map(|last| last.signer.clone()).filter(|signer| !signer.is_empty());
     let rotation = signer.map(|signer| Box::new(RotationState { signer, ..RotationState::default() }));
-    let mut meta = MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation, ..meta };
+    let mut meta = MetaRow { incarnation: next.ok_or(Error::Exhausted)?.into(), rotation, issued: None, ..meta };
     // Groups that were being created are empty, and their first voters are the original's nodes.
     meta.layout.iter_mut().for_each(|layout| layout.new_groups.clear());
     Ok(meta)

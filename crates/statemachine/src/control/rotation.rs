@@ -11,7 +11,7 @@ use crate::codec::control::{ChangeNode, NodeState};
 use crate::control::command_context::{CommandAbort, CommandContext};
 use crate::control::refusal_code::RefusalCode;
 use crate::control::reply::CommandSuccess;
-use crate::control::{Error, cluster, membership};
+use crate::control::{Error, cluster, exposure, membership};
 use crate::level::Feature;
 use crate::table_ids::Table;
 
@@ -60,6 +60,12 @@ pub(super) fn change_node(
 ) -> Result<CommandSuccess, CommandAbort> {
     let was_member = members(ctx)?.contains(&change.node);
     let done = membership::change(ctx, change)?;
+    if change.kept_certificate != 0 {
+        exposure::keep(ctx.meta.issued.get_or_insert_default(), change.kept_certificate);
+    }
+    if was_member && change.state() == NodeState::Gone && ctx.has(Feature::IssuedCredentials) {
+        exposure::begin(ctx.meta.issued.get_or_insert_default(), ctx.now_ms);
+    }
     if was_member && change.state() == NodeState::Gone && ctx.has(Feature::Rotation) {
         let mut state = ctx.meta.rotation.take().unwrap_or_default();
         state.reports.retain(|report| report.node != change.node);
@@ -72,6 +78,13 @@ pub(super) fn change_node(
         ctx.meta.rotation = Some(state);
     }
     Ok(done)
+}
+
+/// Starts the retirement of earlier keys. No rotation may be running.
+pub(super) fn retire(ctx: &mut CommandContext<'_, '_>) {
+    let mut state = ctx.meta.rotation.take().unwrap_or_default();
+    start(ctx, &mut state, vec![RotationStep::Retire], 0);
+    ctx.meta.rotation = Some(state);
 }
 
 /// The CA comes first, so that the new root key travels only between nodes that the new CA has authenticated.
@@ -116,7 +129,7 @@ fn prepare(
 
 /// INVARIANT CO-20: a step ends only when every member has finished it, including members admitted during the step.
 fn record(
-    ctx: &CommandContext<'_, '_>,
+    ctx: &mut CommandContext<'_, '_>,
     state: &mut RotationState,
     report: &RotationReport,
 ) -> Result<(), CommandAbort> {
@@ -137,6 +150,10 @@ fn record(
             state.transfer_files.clear();
         }
         state.steps.remove(0);
+        // Steps remain after a retirement only if another node was removed meanwhile.
+        if step == RotationStep::Retire && state.steps.is_empty() {
+            ctx.meta.issued.iter_mut().for_each(|issued| issued.exposure = None);
+        }
         begin_step(ctx, state);
     }
     Ok(())

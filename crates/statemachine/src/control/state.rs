@@ -14,6 +14,7 @@ use crate::codec;
 use crate::codec::CodecError;
 use crate::codec::control;
 use crate::codec::control::audit_anchors::AuditAnchor;
+use crate::codec::control::issued::IssuedCredential;
 use crate::codec::control::rows::{
     AccountRow, AssignmentRow, BusRow, ConnectionRow, DataKeyRow, DeletedRow, DestinationRow, JoinTokenRow, MetaRow,
     NodeRow, OrganizationRow, PolicyRow, QueueRow, ResourceRow, ResourceVersionRow, RevokedCertificateRow, RoleRow,
@@ -71,6 +72,8 @@ pub enum Row {
     Assignment(AssignmentRow),
     /// A revoked certificate.
     RevokedCertificate(RevokedCertificateRow),
+    /// An issued certificate or session.
+    IssuedCredential(IssuedCredential),
     /// A generic resource.
     Resource(ResourceRow),
     /// A version of a generic resource.
@@ -84,6 +87,8 @@ pub enum Row {
 pub enum Effect {
     /// The row is new, or replaces the one with the same uid.
     Upsert(Box<Row>),
+    /// The issued credential with this digest has expired, and its row was deleted.
+    ExpireCredential(Bytes),
     /// The row with this kind and uid was deleted.
     Delete {
         /// The resource kind.
@@ -138,6 +143,8 @@ pub struct State {
     pub assignments: BTreeMap<GroupId, AssignmentRow>,
     /// Revoked certificates, by serial number.
     pub revoked: BTreeMap<Bytes, RevokedCertificateRow>,
+    /// Issued certificates and sessions, by digest.
+    pub issued: BTreeMap<Bytes, IssuedCredential>,
     /// The heads of audit logs, by node and by whether it is the data log.
     pub audit_anchors: BTreeMap<(NodeId, bool), AuditAnchor>,
 }
@@ -147,6 +154,7 @@ impl State {
     pub fn apply_effect(&mut self, effect: Effect) {
         match effect {
             Effect::Upsert(row) => self.upsert(*row),
+            Effect::ExpireCredential(digest) => drop(self.issued.remove(&digest)),
             Effect::Delete { kind, uid } => match kind {
                 Kind::Bus => drop(self.buses.remove(&uid)),
                 Kind::Rule => drop(self.rules.remove(&uid)),
@@ -202,6 +210,7 @@ impl State {
             Row::JoinToken(row) => drop(self.join_tokens.insert(Uid(row.uid), row)),
             Row::Assignment(row) => drop(self.assignments.insert(GroupId(group_of(&row)), row)),
             Row::RevokedCertificate(row) => drop(self.revoked.insert(serial_of(&row), row)),
+            Row::IssuedCredential(row) => drop(self.issued.insert(row.digest.clone(), row)),
             Row::AuditAnchor(row) => drop(self.audit_anchors.insert((NodeId(row.node), row.data), row)),
         }
     }
@@ -243,6 +252,7 @@ pub fn without_schedules(read: &dyn Read) -> Result<State, Error> {
     each::<JoinTokenRow>(read, Table::JoinTokens, &mut state)?;
     each::<AssignmentRow>(read, Table::Assignments, &mut state)?;
     each::<RevokedCertificateRow>(read, Table::RevokedCertificates, &mut state)?;
+    each::<IssuedCredential>(read, Table::IssuedCredentials, &mut state)?;
     each::<AuditAnchor>(read, Table::AuditAnchors, &mut state)?;
     Ok(state)
 }
@@ -345,6 +355,11 @@ stored!(NodeRow, Node, self => node_key(self.id));
 stored!(JoinTokenRow, JoinToken, self => join_token_key(&self.id));
 stored!(AssignmentRow, Assignment, self => assignment_key(group_of(self)));
 stored!(RevokedCertificateRow, RevokedCertificate, self => revoked_key(&serial_of(self)));
+stored!(IssuedCredential, IssuedCredential, self => {
+    let digest = Part::Bytes(self.digest.first_chunk().copied().unwrap_or_default());
+    let class = Part::Number(self.kind().is_short_lived().into());
+    Key::new(Table::IssuedCredentials, [class, Part::Number(self.expires_ms), digest])
+});
 stored!(AuditAnchor, AuditAnchor, self => {
     Key::new(Table::AuditAnchors, [Part::Number(self.node), Part::Number(self.data.into())])
 });

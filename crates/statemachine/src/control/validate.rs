@@ -19,6 +19,7 @@ pub(crate) fn is_known(command: &Command) -> bool {
         Kind::UpdateConnection(update) => auth(update.auth.as_ref()),
         Kind::AdvanceGrowth(advance) => advance.step.is_some(),
         Kind::Rotate(rotate) => rotate.action.is_some(),
+        Kind::ChangeIssued(change) => change.action.is_some(),
         Kind::ChangeNode(change) => NodeState::try_from(change.state).is_ok(),
         Kind::ChangeKey(command) => command.change.is_some(),
         Kind::SetDataKey(command) => command.owner.is_some(),

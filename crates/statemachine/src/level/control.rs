@@ -120,6 +120,22 @@ levels! {
     };
     struct RevokedCertificate: Revocations { serial, identity, reason };
     struct RevokeCertificates: Revocations { certificates };
+    enum issued::CredentialKind: IssuedCredentials {
+        Unspecified, Client, Operator, Node, Server, Workload, FirstUse, Session,
+    };
+    struct issued::IssuedCredential: IssuedCredentials {
+        digest, kind as issued::CredentialKind, expires_ms, serial, identity, issuer, holder, node, recorded_ms,
+    };
+    struct issued::IssuedState: IssuedCredentials {
+        long_lived_count, short_lived_count, first_use_before_ms, exposure, kept,
+    };
+    struct issued::Exposure: IssuedCredentials { since_ms, deadline_ms, postponed_because, due_nodes };
+    struct issued::ChangeIssued: IssuedCredentials { action };
+    oneof issued::IssuedAction: IssuedCredentials { Record, CloseFirstUse, Postpone, Due };
+    struct issued::RecordCredentials: IssuedCredentials { credentials, clock_ms };
+    struct issued::CloseFirstUse: IssuedCredentials {};
+    struct issued::Postponement: IssuedCredentials { days, reason };
+    struct issued::DeadlinePassed: IssuedCredentials { node, deadline_ms };
     struct Entry: Base { time_ms, only_in_term, command, record };
     struct Command: Base { account, request_id, content, if_changed_at, epochs, kind };
     struct Epochs: Base { accounts, organization, rule_digest: RuleDigests };
@@ -142,6 +158,7 @@ levels! {
         ReleaseIdentity: UniqueIdentities,
         RecordRuns: ScheduleRuns,
         RewrapDataKeys: Rewrapping,
+        ChangeIssued: IssuedCredentials,
         Grow: Growth, AdvanceGrowth: Growth,
     };
     enum credentials::StoredParameterLocation: Base { Unspecified, Header, Query, Body };
@@ -206,7 +223,9 @@ levels! {
     struct AdmitNode: Base { token, secret_hash, zone, facts };
     struct AdmitFirst: Base { node, zone, facts };
     struct AnnounceNode: Base { node, facts };
-    struct ChangeNode: Base { node, state as NodeState, without_redundancy: ShrinkBelowThree };
+    struct ChangeNode: Base {
+        node, state as NodeState, without_redundancy: ShrinkBelowThree, kept_certificate: IssuedCredentials,
+    };
     struct Assignment: Base { group, voters, learners };
     struct Assign: Base { assignments };
     struct Organize: Base { id, root, account_name, administrator, administrator_policy };

@@ -11,7 +11,7 @@ levels! {
     struct MetaRow: Base {
         cluster_id, incarnation, next_uid, time_ms, partition, region, account, groups, quotas, accounts, placement_at,
         level: Levels, level_build: Levels, revoked_count: Revocations, rotation: Rotation,
-        ordering_since_ms: Ordering, ordering_secret: Ordering, layout: Growth,
+        ordering_since_ms: Ordering, ordering_secret: Ordering, layout: Growth, issued: IssuedCredentials,
     };
     struct OrderingSecret: Ordering { bytes };
     struct BusRow: Base {

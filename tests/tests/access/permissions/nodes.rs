@@ -75,10 +75,14 @@ fn audit(cluster: &str) -> [Row; 2] {
 }
 
 /// Rows for certificates issued by the cluster's CA.
-fn certificates(cluster: &str) -> [Row; 2] {
+fn certificates(cluster: &str) -> [Row; 5] {
     [
         row!(RevokeCertificate { serial_number: text("4a01") } => [("bascule:RevokeCertificate", cluster)]),
         row!(ListRevokedCertificates {} => [("bascule:ListRevokedCertificates", cluster)]),
+        row!(ListIssuedCertificates {} => [("bascule:ListIssuedCertificates", cluster)]),
+        row!(CloseFirstUseWindow {} => [("bascule:CloseFirstUseWindow", cluster)]),
+        row!(PostponeRetirement { days: 60, reason: text("audit") } => [("bascule:PostponeRetirement", cluster)])
+            .then_refused("INVALID_STATE"),
     ]
 }
 

@@ -7,7 +7,8 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 
 use bascule_api::admin::v1::{
-    DescribeRotationRequest, DestroyOldRootKeysRequest, RetireOldKeysRequest, StartRotationRequest,
+    DescribeRotationRequest, DestroyOldRootKeysRequest, PostponeRetirementRequest, RetireOldKeysRequest,
+    StartRotationRequest,
 };
 use bascule_cli_io::client::{ApiClient, send_change};
 use bascule_cli_io::error::Error;
@@ -68,6 +69,17 @@ pub enum Verb {
         #[command(flatten)]
         change: RotationArgs,
     },
+    /// Move the deadline at which the cluster retires the keys that a removed node has
+    Postpone {
+        /// The new deadline, in days from now; at most 90
+        #[arg(long, value_name = "COUNT")]
+        days: u32,
+        /// Why the keys are still needed, for the audit log
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+        #[command(flatten)]
+        writing: WriteArgs,
+    },
 }
 
 /// What can be rotated.
@@ -116,6 +128,15 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 StartRotationRequest { root_key, authority, node_certificates, signer }
             );
             (change, response.control_index, "the rotation can be started")
+        }
+        Verb::Postpone { days, reason, writing } => {
+            let response = send_change!(client, writing, PostponeRetirementRequest { days, reason });
+            let json = Record::of(&response).only(&["RetirementTime"]);
+            let text = match json.get("RetirementTime") {
+                Some(time) => format!("the retirement is postponed until {time}"),
+                None => "the retirement can be postponed".to_owned(),
+            };
+            return Ok(CliOutcome::changed(text, json, response.control_index));
         }
         Verb::Retire { yes, force, mut change } => {
             change.writing.validate_only |= !yes;

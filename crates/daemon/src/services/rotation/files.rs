@@ -239,6 +239,7 @@ impl RotatedFiles {
         if summary.authorities.iter().any(|newer| newer.active) {
             summary.old_issuers.push(inventory::subject_der(certificate)?);
         }
+        summary.issuers.push(inventory::subject_der(certificate)?);
         summary.authorities.push(ClusterAuthority {
             expiration_time: Some(timestamp(Millis(facts.not_after_unix_s.unsigned_abs().saturating_mul(1_000)))),
             subject: facts.subject,

@@ -17,6 +17,17 @@ pub(super) fn watch(meter: &Meter, services: &BaseServices) {
             observer.observe(cluster.map_or(0, |cluster| cluster.rotation.steps.len() as u64), &[]);
         })
         .build();
+    let view_store = Arc::downgrade(&services.view_store);
+    meter
+        .u64_observable_gauge("bascule_rotation_retirement_timestamp_seconds")
+        .with_description(
+            "When the cluster retires the keys that a removed node has, in Unix time; 0 if there are none.",
+        )
+        .with_callback(move |observer| {
+            let exposure = view_store.upgrade().and_then(|views| views.current().issued.state.exposure.clone());
+            observer.observe(exposure.map_or(0, |exposure| exposure.deadline_ms / 1_000), &[]);
+        })
+        .build();
     let status = Arc::clone(&services.key_status);
     meter
         .u64_observable_gauge("bascule_rotation_old_keys_accepted")

@@ -102,6 +102,7 @@ pub fn issue(
         other => Error::Pki(other),
     })?;
     let (authorities, note) = server_authorities(&settings.tls)?;
+    super::notes::write(&settings.tls.folder, &certificate_pem)?;
     data_dir::create_dir(&request.out)?;
     write_private(&at(KEY), &key, &Seal::default())?;
     data_dir::write_new(&at(CERTIFICATE), 0o644, certificate_pem.as_bytes())?;

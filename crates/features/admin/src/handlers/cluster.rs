@@ -46,7 +46,7 @@ handlers! {
 impl RequestHandler<DrainNodeRequest> for Handlers {
     fn handle(&self, request: Incoming<DrainNodeRequest>) -> Answer<'_, DrainNodeRequest> {
         let work = async |validated| {
-            let nodes::NodeStateResult { node, plan, control_index } = self.handle_change_node(validated).await?;
+            let nodes::NodeStateResult { node, plan, control_index, .. } = self.handle_change_node(validated).await?;
             Ok(DrainNodeResponse { node, plan, control_index })
         };
         self.stack.run(request, nodes::check_drain, work)
@@ -56,7 +56,7 @@ impl RequestHandler<DrainNodeRequest> for Handlers {
 impl RequestHandler<ResumeNodeRequest> for Handlers {
     fn handle(&self, request: Incoming<ResumeNodeRequest>) -> Answer<'_, ResumeNodeRequest> {
         let work = async |validated| {
-            let nodes::NodeStateResult { node, plan, control_index } = self.handle_change_node(validated).await?;
+            let nodes::NodeStateResult { node, plan, control_index, .. } = self.handle_change_node(validated).await?;
             Ok(ResumeNodeResponse { node, plan, control_index })
         };
         self.stack.run(request, nodes::check_resume, work)
@@ -66,8 +66,9 @@ impl RequestHandler<ResumeNodeRequest> for Handlers {
 impl RequestHandler<RemoveNodeRequest> for Handlers {
     fn handle(&self, request: Incoming<RemoveNodeRequest>) -> Answer<'_, RemoveNodeRequest> {
         let work = async |validated| {
-            let nodes::NodeStateResult { node, plan, control_index } = self.handle_change_node(validated).await?;
-            let warnings = self.removal_warnings(node.as_ref().map_or(0, |node| node.id)).await;
+            let nodes::NodeStateResult { node, plan, notes, control_index } =
+                self.handle_change_node(validated).await?;
+            let warnings = self.removal_warnings(node.as_ref().map_or(0, |node| node.id), notes).await;
             Ok(RemoveNodeResponse { node, plan, warnings, control_index })
         };
         self.stack.run(request, nodes::check_remove, work)

@@ -157,6 +157,15 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::Growth, ON_REQUEST),
+    (
+        Feature::IssuedCredentials,
+        &[behavior(
+            affected::cluster,
+            "After a node's removal, only recorded certificates and sessions work, and the old keys are retired after \
+             30 days. Certificates from before the upgrade are recorded when a client presents them.",
+            "Before you remove a node, check that `bascule certificate issued` lists all your clients.",
+        )],
+    ),
     (Feature::KafkaLogins, ON_REQUEST),
     (
         Feature::LargerReceives,

@@ -56,7 +56,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 99, 110, 111, 112, 120, 125, 135, 150, 155, 156, 157, 158, 161, 165, 166, 220"
+        tags = "16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42, 43, 44, 45, 46, 47, 48, 49, 50, 51, 52, 53, 54, 55, 56, 57, 58, 59, 60, 61, 62, 63, 64, 65, 66, 67, 68, 69, 70, 80, 81, 82, 83, 84, 85, 86, 87, 88, 95, 96, 97, 98, 99, 110, 111, 112, 120, 125, 135, 150, 155, 156, 157, 158, 161, 165, 166, 210, 220"
     )]
     pub kind: Option<Kind>,
 }
@@ -341,6 +341,9 @@ pub enum Kind {
     /// Takes the next step of a growth. Since feature level 4.
     #[prost(message, tag = "166")]
     AdvanceGrowth(super::layout::AdvanceGrowth),
+    /// Changes the record of issued credentials, or the deadline of exposed keys. Since feature level 4.
+    #[prost(message, tag = "210")]
+    ChangeIssued(super::issued::ChangeIssued),
 }
 
 impl Kind {

@@ -115,6 +115,9 @@ pub struct ChangeNode {
     /// Whether it may leave a cluster of three.
     #[prost(bool, tag = "3")]
     pub without_redundancy: bool,
+    /// The short id of a certificate that stays valid although the node has its key, or zero. Since feature level 4.
+    #[prost(uint64, tag = "210")]
+    pub kept_certificate: u64,
 }
 
 /// The nodes that should host a group.

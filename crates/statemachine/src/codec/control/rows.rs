@@ -110,6 +110,9 @@ pub struct MetaRow {
     /// Which shard groups take which events. Since feature level 4.
     #[prost(message, optional, boxed, tag = "33")]
     pub layout: Option<Box<super::layout::GroupLayout>>,
+    /// The rules for credentials that are not on record. Since feature level 4.
+    #[prost(message, optional, boxed, tag = "210")]
+    pub issued: Option<Box<super::issued::IssuedState>>,
 }
 
 /// The secret behind the stored MACs of ordering keys and tokens.

@@ -110,7 +110,7 @@ fn kinds_of_a_later_build_stop_the_group() {
         Kind::CreatePolicy(wire::CreatePolicy { kind: 9, ..wire::CreatePolicy::default() }),
         Kind::DeletePolicy(wire::PolicyName { kind: 9, name: "p".to_owned(), path: "/".to_owned() }),
         Kind::DeleteResourcePolicy(wire::ResourceName { kind: 9, name: "b".to_owned() }),
-        Kind::ChangeNode(wire::ChangeNode { node: 1, state: 9, without_redundancy: false }),
+        Kind::ChangeNode(wire::ChangeNode { node: 1, state: 9, without_redundancy: false, kept_certificate: 0 }),
     ] {
         let expected_text = format!("{kind:?}");
         let entry =

@@ -119,7 +119,7 @@ fn announce(node: u64, address: &str) -> Kind {
 }
 
 pub(super) fn to(node: u64, state: NodeState) -> Kind {
-    Kind::ChangeNode(wire::ChangeNode { node, state: state as i32, without_redundancy: false })
+    Kind::ChangeNode(wire::ChangeNode { node, state: state as i32, without_redundancy: false, kept_certificate: 0 })
 }
 
 pub(super) fn assign(list: &[TestAssignment<'_>]) -> Kind {
@@ -371,8 +371,14 @@ fn node_state_transitions_are_enforced() {
 
 #[test]
 fn a_removal_without_redundancy_leaves_at_least_one_node() {
-    let leave =
-        |node| Kind::ChangeNode(wire::ChangeNode { node, state: NodeState::Leaving as i32, without_redundancy: true });
+    let leave = |node| {
+        Kind::ChangeNode(wire::ChangeNode {
+            node,
+            state: NodeState::Leaving as i32,
+            without_redundancy: true,
+            kept_certificate: 0,
+        })
+    };
     let last = "node `1` can't become `leaving` since no other node is active.";
     World::of(3).check_errors(MANAGEMENT, vec![(leave(3), ""), (leave(2), ""), (leave(1), last)]);
 }

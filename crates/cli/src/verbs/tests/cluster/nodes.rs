@@ -101,6 +101,10 @@ answers! { Rotation:
         authorities: vec![ClusterAuthority { subject: "CN=bascule c".into(), active: true, ..Default::default() }],
         ..Default::default()
     });
+    postpone_retirement(PostponeRetirementRequest) -> PostponeRetirementResponse = |it| match it.days {
+        91.. => Err(Refusal::new(Reason::ValidationFailed, "Days is invalid: it must be 30 to 90.").to_status()),
+        _ => Ok(PostponeRetirementResponse { retirement_time: Some(Default::default()), control_index: 7 }),
+    };
     retire_old_keys(RetireOldKeysRequest) -> RetireOldKeysResponse = |it| match it.force {
         true => Ok(RetireOldKeysResponse { control_index: 7 }),
         false => Err(Refusal::new(Reason::InvalidState, "cluster `c` still has clients with certificates from an earlier CA")
@@ -118,6 +122,13 @@ answers! { Certificates:
         let revoked = RevokedCertificate { serial_number: it.serial_number.replace(':', ""), reason: it.reason, ..Default::default() };
         let revoked_certificate = (!it.validate_only).then_some(revoked);
         Ok(RevokeCertificateResponse { revoked_certificate, covers_callers: !it.validate_only, control_index: 7 })
+    };
+    close_first_use_window(CloseFirstUseWindowRequest) -> CloseFirstUseWindowResponse = |_| Ok(CloseFirstUseWindowResponse { control_index: 7 });
+    list_issued_certificates(ListIssuedCertificatesRequest) -> ListIssuedCertificatesResponse = |it| {
+        let (kind, state) = (CertificateKind::Client.into(), CertificateState::Valid.into());
+        let one = |serial: &str| IssuedCertificate { serial_number: serial.into(), identity: "spiffe://c/app".into(), kind, state, ..Default::default() };
+        let (issued_certificates, next_page_token) = super::page(&it.page_token, one);
+        Ok(ListIssuedCertificatesResponse { issued_certificates, next_page_token })
     };
     list_revoked_certificates(ListRevokedCertificatesRequest) -> ListRevokedCertificatesResponse = |it| {
         let one = |serial: &str| RevokedCertificate { serial_number: serial.into(), identity: "spiffe://c/app".into(), ..Default::default() };

@@ -24,8 +24,11 @@ pub const LINES: &[(&str, &str)] = &[
     ("cluster rotation destroy-root-keys", "cluster rotation destroy-root-keys --force"),
     ("cluster rotation status", "cluster rotation status --wait soon"),
     ("cluster rotation retire --force", "cluster rotation retire --yes"),
+    ("cluster rotation postpone --days 60 --reason audit", "cluster rotation postpone --days 91 --reason audit"),
     ("node can-stop 2", "node can-stop 1"),
     ("certificate revoke 4a:01 --reason lost", "certificate revoke client"),
     ("certificate revoke 4a01 --validate-only", "certificate revoke nowhere/client.pem"),
     ("certificate list", "certificate list 4a01"),
+    ("certificate issued", "certificate issued 4a01"),
+    ("certificate close-window", "certificate close-window 4a01"),
 ];

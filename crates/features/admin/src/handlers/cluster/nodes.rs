@@ -28,6 +28,7 @@ use bascule_view::View;
 
 use super::to_api;
 use crate::Handlers;
+use crate::handlers::issued;
 use crate::limits::{STATUS_MAJORITY_LIMIT_MS, STATUS_UNLINKED_LIMIT_REGIONS};
 
 pub(super) struct ListNodesInput {
@@ -55,6 +56,8 @@ pub(super) struct NodeStateInput {
 pub(super) struct NodeStateResult {
     pub(super) node: Option<admin::Node>,
     pub(super) plan: Option<admin::Plan>,
+    /// What a removal means for clients.
+    pub(super) notes: Vec<String>,
     pub(super) control_index: u64,
 }
 
@@ -178,26 +181,31 @@ impl Handlers {
         validated: Validated<NodeStateInput>,
     ) -> Result<NodeStateResult, Refusal> {
         let (permit, NodeStateInput { node, state, without_redundancy, write_options }) = validated.into_parts();
+        let (mut notes, mut kept_certificate) = (Vec::new(), 0);
         if state == NodeState::Leaving {
             self.check_removal(node, without_redundancy).await?;
+            let view = self.services.view_store.current();
+            notes = issued::removal_warnings(&view, &self.services.key_status.summary(), &permit, node);
+            kept_certificate = issued::kept_certificate(&view, &permit, node).map_or(0, |it| it.short_id());
         }
         let plan = self.services.nodes.plan(PlanScenario::State { node, state }).await;
         let plan = plan.map_err(|error| errors::query_error(&error))?;
-        let kind = Kind::ChangeNode(ChangeNode { node: node.0, state: state.into(), without_redundancy });
+        let kind =
+            Kind::ChangeNode(ChangeNode { node: node.0, state: state.into(), without_redundancy, kept_certificate });
         let changed = self.services.change(&permit, write_options, [0; 16], kind).await?;
         let scope = &Services::cluster(&changed.view)?.scope;
         let node = changed.view.members.node(node).map(|row| to_api::node(scope, row));
-        Ok(NodeStateResult { node, plan: Some(to_api::plan(&plan)), control_index: changed.index.0 })
+        Ok(NodeStateResult { node, plan: Some(to_api::plan(&plan)), notes, control_index: changed.index.0 })
     }
 
-    pub(super) async fn removal_warnings(&self, node: u64) -> Vec<Warning> {
+    pub(super) async fn removal_warnings(&self, node: u64, notes: Vec<String>) -> Vec<Warning> {
         let warning = |warning_message| Warning {
             warning_code: Reason::InvalidState.name().to_owned(),
             subject: node.to_string(),
             warning_message,
             ..Warning::default()
         };
-        self.services.audit_logs.removal_warning(NodeId(node)).await.map(warning).into_iter().collect()
+        self.services.audit_logs.removal_warning(NodeId(node)).await.into_iter().chain(notes).map(warning).collect()
     }
 }
 

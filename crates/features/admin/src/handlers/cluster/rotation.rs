@@ -22,6 +22,7 @@ use bascule_statemachine::level::Feature;
 use bascule_view::View;
 
 use crate::Handlers;
+use crate::handlers::issued;
 
 /// The value of `Signer` that stands for the nodes themselves.
 const LOCAL: &str = "local";
@@ -133,6 +134,8 @@ impl Handlers {
             accepts_old_keys: keys.accepts_old_keys(),
             old_clients: old_clients(state),
             signer: Some(state.signer.clone()).filter(|name| !name.is_empty()),
+            exposed_keys: issued::exposed_keys(&view, &keys),
+            records_first_use: (view.issued.state.first_use_before_ms != 0).then_some(true),
         })
     }
 

@@ -77,6 +77,7 @@ pub(super) fn cluster(
         ending_certificates: Vec::new(),
         signer_problems: super::rotation::signer_problems(view),
         accepts_old_keys: None,
+        key_retirement_time: crate::handlers::issued::deadline(view).map(timestamp),
         backups: None,
         local_key_count: view.keys.local_count() as u64,
         down_links: Vec::new(),

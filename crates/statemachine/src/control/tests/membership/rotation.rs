@@ -1,5 +1,7 @@
 //! Tests how the steps of a rotation follow the members' reports, admissions and removals.
 
+mod exposure;
+
 use super::*;
 use crate::codec::control::rotation::{
     MoveKeys, Rotate, RotationAction, RotationReport, RotationScope, RotationState, RotationStep, StepPreparation,
