@@ -9,7 +9,7 @@ use anyhow::ensure;
 use bascule_api::admin::v1::{GrowClusterRequest, Growth};
 use bascule_api::v1::{HttpParameters, PutEventsRequestEntry, Target};
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, entry, signing, target_with_longest_timeout};
+use bascule_tests::client::{Client, entry, signing, target, target_with_longest_timeout};
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::wait::{LONG_PAUSE, let_pass, until_every};
 use serde_json::{Value, json};
@@ -91,6 +91,30 @@ impl Arrivals {
     }
 }
 
+/// Takes some messages from the FIFO queue. Those whose receive or delete meets a kill come again.
+async fn consume(client: &Client, queued: &mut Arrivals) -> Outcome {
+    let messages = client.receive("all.fifo", Some(10)).await.unwrap_or_default();
+    for message in &messages {
+        let (key, number) = key_and_number(&message.body)?;
+        let is_known = queued.0.get(&key).is_some_and(|arrived| number < arrived.len() as u64);
+        ensure!(!is_known || message.receive_count > 1, "event {number} of key {key} was stored twice");
+        if !is_known {
+            queued.add(&message.body)?;
+        }
+    }
+    let _ = client.delete("all.fifo", messages.into_iter().map(|it| it.receipt_handle).collect()).await;
+    Ok(())
+}
+
+async fn consume_until(client: Client, stop: Arc<AtomicBool>) -> Outcome<Arrivals> {
+    let mut queued = Arrivals::default();
+    while !stop.load(Ordering::Relaxed) {
+        consume(&client, &mut queued).await?;
+        let_pass(Duration::from_millis(200), "the load must leave room for six nodes").await;
+    }
+    Ok(queued)
+}
+
 async fn wait_for(nodes: &Nodes, what: &str, is_reached: fn(Growth) -> bool) -> Outcome {
     let reached =
         async || Ok(nodes.status(1).await.ok().and_then(|it| it.growth).filter(|it| is_reached(*it)).map(drop));
@@ -106,7 +130,7 @@ fn kill_and_start(nodes: &mut Nodes, number: u64) -> Outcome {
 async fn three_nodes_and_groups_become_six_and_twelve_and_keys_keep_their_order() -> Outcome {
     let zones = ["a", "b", "c", "a", "b", "c"].map(str::to_owned).to_vec();
     // This turns on what nodes with many cores do differently.
-    let environment = vec![("TOKIO_WORKER_THREADS".to_owned(), "6".to_owned())];
+    let environment = vec![("TOKIO_WORKER_THREADS".to_owned(), "8".to_owned())];
     let mut nodes = Nodes::begin(&Plan { zones, environment, ways: Ways::Straight, ..Plan::zones(3) }, 3).await?;
     let (client, receiver) = (nodes.client(1).await?, nodes.receiver()?);
     cli(nodes.node(1)?, "bus update default --deduplication-seconds 60")?;
@@ -115,10 +139,13 @@ async fn three_nodes_and_groups_become_six_and_twelve_and_keys_keep_their_order(
     let hook = Target { ordered: Some(true), http_parameters: Some(path), ..target_with_longest_timeout("hook", &arn) };
     client.rule("", "hook", ALL).await?;
     client.targets("", "hook", vec![hook]).await?;
-    client.queued("all.fifo", ALL).await?;
+    cli(nodes.node(1)?, "queue create all.fifo --deduplication-scope messageGroup")?;
+    client.rule("", "queue", ALL).await?;
+    client.targets("", "queue", vec![target("queue", "arn:aws:sqs:us-east-1:000000000000:all.fifo")]).await?;
     (0..BLOCKED_KEYS).try_for_each(|key| receiver.behave(&format!("/ok/{key}"), "/status/500"))?;
     let stop = Arc::new(AtomicBool::new(false));
     let producer = tokio::spawn(produce(nodes.client(1).await?, Arc::clone(&stop)));
+    let consumer = tokio::spawn(consume_until(nodes.client(1).await?, Arc::clone(&stop)));
 
     for number in 4..=6 {
         nodes.admit(number).await?;
@@ -139,9 +166,9 @@ async fn three_nodes_and_groups_become_six_and_twelve_and_keys_keep_their_order(
     let rounds = producer.await??;
     nodes.whole(FORM_LIMIT).await?;
 
-    let mut queued = Arrivals::default();
+    let mut queued = consumer.await??;
     until_every(LONG_PAUSE, "the queue has had every event", STEP_LIMIT, async || {
-        client.drain("all.fifo").await?.iter().try_for_each(|it| queued.add(&it.body))?;
+        consume(&client, &mut queued).await?;
         Ok(queued.is_complete(rounds)?.then_some(()))
     })
     .await?;

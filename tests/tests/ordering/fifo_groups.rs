@@ -6,6 +6,7 @@ use bascule_api::v1::{QueueMessage, ReceiveMessageRequest, SendMessageEntry, Sen
 use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
 
 use crate::providers::setup::cli;
 
@@ -132,8 +133,14 @@ async fn dead_letters_keep_their_order_on_the_way_back_and_to_a_queue_in_another
             send(&client, "jobs.fifo", number).await?;
         }
         // A receive that only moves messages is empty too.
+        let receive = ReceiveMessageRequest {
+            queue_name: "jobs.fifo".into(),
+            visibility_timeout: Some(0),
+            max_messages: 10,
+            ..Default::default()
+        };
         for _ in 0..4 * GROUPS {
-            client.receive("jobs.fifo", Some(0)).await?;
+            client.session().queues().receive_message(receive.clone()).await?;
         }
         cli(&daemon, &format!("queue move start failed.fifo{command}"))?;
         expect(&client, to, &numbers.map(|it| ["0", "1", "2", "3"][it as usize])).await?;
@@ -141,7 +148,7 @@ async fn dead_letters_keep_their_order_on_the_way_back_and_to_a_queue_in_another
             let tasks = cli(&daemon, "queue move list failed.fifo")?.to_string();
             Ok((!tasks.contains("RUNNING")).then_some(()))
         };
-        bascule_tests::wait::until("the task ends", bascule_tests::wait::WAIT_TIMEOUT, has_ended).await?;
+        wait::until("the task ends", WAIT_TIMEOUT, has_ended).await?;
         assert_eq!(client.receive("failed.fifo", None).await?, []);
     }
     daemon.end()

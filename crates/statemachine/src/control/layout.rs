@@ -68,7 +68,7 @@ impl Cluster {
             return open.get(..self.key_group_count()).unwrap_or(open);
         }
         // Uids often rise in even steps, which would leave groups out.
-        let [high, low, ..] = id::hash("fifo queue", &[&queue.0.to_be_bytes()]);
+        let [high, low, ..] = id::hash("fifo", &[&queue.0.to_be_bytes()]);
         let place = usize::from(u16::from_be_bytes([high, low])).checked_rem(open.len());
         place.and_then(|place| open.get(place..=place)).unwrap_or_default()
     }
