@@ -2,11 +2,13 @@
 
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
+use std::process::Command;
 
 use anyhow::ensure;
 use bascule_api::v1::PutEventsRequestEntry;
 use bascule_tests::Outcome;
 use bascule_tests::backup::TestBackup;
+use bascule_tests::binaries::Program;
 use bascule_tests::client::Client;
 use bascule_tests::command::{run, run_json};
 use bascule_tests::daemon::{Daemon, Options};
@@ -52,8 +54,10 @@ async fn destroyed_keys_stay_destroyed_and_scheduled_deletions_are_cancelled() -
     let reads =
         |daemon: &Daemon| run(daemon, &["archive", "read", "kept"]).map(|done| done.output.contains("confidential"));
     ensure!(decrypts(&[&folder])? && !decrypts(&[])?);
-    let partial = backup.run("verify", &["--allow-missing-keys", "--output=table"])?;
-    ensure!(partial.output.contains("only in part") && !partial.output.contains("verified"), "{partial:?}");
+    let mut for_people = Command::new(Program::Command.find()?);
+    for_people.args(["backup", "verify", "--allow-missing-keys", "--output=table", "--root-key"]);
+    let said = String::from_utf8(for_people.args([&backup.root_key, &backup.file]).output()?.stdout)?;
+    ensure!(said.contains("only in part") && !said.contains("verified"), "{said}");
     ensure!(cli("cluster status")?["LocalKeyCount"] == 2);
     let before = restore_with_keys(&backup, &original, "before")?;
     ensure!(reads(&before)? && has_state(&before, "scheduled", "DISABLED")?);

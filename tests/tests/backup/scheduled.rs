@@ -53,7 +53,9 @@ async fn next_backup(client: &Client) -> Outcome<ScheduledBackups> {
 
 /// Restarts the daemon with further settings, and waits for a backup other than `last`.
 async fn back_up(daemon: &mut Daemon, settings: &[&str], last: &str) -> Outcome<ScheduledBackups> {
-    daemon.terminate()?;
+    if daemon.is_running()? {
+        daemon.terminate()?;
+    }
     let starting = daemon.launch(&settings.iter().flat_map(|setting| ["--set", setting]).collect::<Vec<_>>())?;
     daemon.wait_ready(&starting)?;
     state_with(&Client::operator(daemon).await?, "a backup", |it| it.last_verified != last).await

@@ -4,17 +4,23 @@
 //! Out: the problems.
 //! Never: creates a file, opens the seal, or contacts anything.
 
-use std::path::Path;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rustix::fs::{Access, access};
 
 use bascule_egress::{Egress, Outbound};
+use bascule_keyring::root_keys::RootKeys;
+use bascule_keyring::seal::Seal;
 use bascule_model::ambient::Spawn;
 use bascule_model::id::ClusterId;
+use bascule_pki::{inventory, pem};
 
 use crate::config::Settings;
 use crate::config::sandbox::SandboxMode;
+use crate::config::settings::ListenConfig;
 use crate::disk::data_dir::{self, InitState, NodeIdentity};
 use crate::process::error::{Error, file};
 use crate::process::system::{self, Env, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
@@ -22,9 +28,9 @@ use crate::services::admin_access::AdminAccess;
 use crate::services::{backup_location, bootstrap, lent_credentials};
 use crate::trust::key_providers::KeyProviders;
 use crate::trust::sandbox::plan;
-use crate::trust::{listener_certificates, outbound_proxy};
+use crate::trust::{listener_certificates, outbound_proxy, seal};
 
-/// Returns the problems with the node's ways out, its admin listener and its log file.
+/// Returns the problems with the node's ways out, its listeners, and the folders that it writes to.
 #[must_use]
 pub fn problems(settings: &Settings) -> Vec<String> {
     let runtime = match system::runtime("bascule-check", Some(1)) {
@@ -42,7 +48,11 @@ pub fn problems(settings: &Settings) -> Vec<String> {
         outbound(settings, &env, &spawn),
         KeyProviders::load(settings, &identity.unwrap_or_else(|| future_identity(settings)), &env, &spawn).map(drop),
         if has_admin_files { AdminAccess::load(settings).map(drop) } else { Ok(()) },
-        settings.delivery.log_file.as_deref().map_or(Ok(()), log_file),
+        listeners(&settings.listen),
+        is_folder(&settings.node.data),
+        is_folder(&settings.audit.dir),
+        settings.delivery.log_folder.as_deref().map_or(Ok(()), |folder| log_folder(folder, &settings.node.data)),
+        settings.delivery.log_file.as_deref().map_or(Ok(()), |path| log_file(path, &settings.node.data)),
         settings.backup.location.as_ref().map_or(Ok(()), open),
     ];
     describe(results)
@@ -51,10 +61,10 @@ pub fn problems(settings: &Settings) -> Vec<String> {
 /// Returns the further problems for which `doctor` has rows of its own.
 #[must_use]
 pub fn node_problems(settings: &Settings) -> Vec<String> {
-    let mut results = Vec::from_iter(settings.delivery.log_folder.as_deref().map(can_write));
+    let mut results = Vec::new();
     if let Ok(identity) = data_dir::identity(&settings.node.data) {
         results.push(bootstrap::check_identity(settings, &identity));
-        results.push(settings.root_key.metadata().map(drop).map_err(file("found", &settings.root_key)));
+        results.push(root_key(settings));
         results.push(can_write(&settings.audit.dir));
         results.push(provided_certificate(settings));
     }
@@ -73,7 +83,7 @@ fn env() -> Env {
 
 fn describe(results: impl IntoIterator<Item = Result<(), Error>>) -> Vec<String> {
     let mut problems = Vec::new();
-    for problem in results.into_iter().filter_map(Result::err).map(|error| error.with_advice()) {
+    for problem in results.into_iter().filter_map(Result::err).map(|error| error.chain()) {
         if !problems.contains(&problem) {
             problems.push(problem);
         }
@@ -99,14 +109,67 @@ fn outbound(settings: &Settings, env: &Env, spawn: &Arc<dyn Spawn>) -> Result<()
 fn provided_certificate(settings: &Settings) -> Result<(), Error> {
     let (tls, env) = (&settings.tls, env());
     if tls.certificate.starts_with(&tls.folder) || tls.key.starts_with(&tls.folder) {
-        let mut given = tls.crls.iter().chain([&tls.authorities]);
-        return given.try_for_each(|path| path.metadata().map(drop).map_err(file("found", path)));
+        for path in &tls.crls {
+            let periods = inventory::crl_periods(&pem::read(path).map_err(file("read", path))?);
+            periods.map_err(|error| file("read", path)(std::io::Error::other(error)))?;
+        }
+        return pem::read(&tls.authorities).map(drop).map_err(file("read", &tls.authorities));
     }
     bootstrap::server_tls(tls, listener_certificates::of_api(tls, &env.clock)?, &env).map(drop)
 }
 
-fn log_file(path: &Path) -> Result<(), Error> {
-    for (is_wrong, why) in [(path.is_symlink(), "is a symbolic link"), (path.is_dir(), "is a directory")] {
+/// A sealed key is left to the check of the seal.
+fn root_key(settings: &Settings) -> Result<(), Error> {
+    if seal::files::scan(settings)?.iter().any(|it| it.path == settings.root_key && it.header.is_some()) {
+        return Ok(());
+    }
+    RootKeys::load(&settings.root_key, &settings.node.data, &Seal::default(), Arc::new(System))?;
+    Ok(())
+}
+
+/// A port that is in use is no problem here, because the node may be running.
+fn listeners(listen: &ListenConfig) -> Result<(), Error> {
+    let all = [
+        ("listen.grpc", Some(listen.grpc)),
+        ("listen.admin", Some(listen.admin)),
+        ("listen.aws", listen.aws),
+        ("listen.console", listen.console),
+        ("listen.peer", listen.peer),
+        ("listen.region", listen.region),
+    ];
+    let all: Vec<(&'static str, SocketAddr)> = all.into_iter().filter_map(|(key, address)| Some((key, address?))).collect();
+    for (nth, (key, address)) in all.iter().copied().enumerate() {
+        let overlaps = |other: SocketAddr| {
+            let is_any = address.ip().is_unspecified() || other.ip().is_unspecified();
+            other.ip() == address.ip() || (is_any && other.is_ipv4() == address.is_ipv4())
+        };
+        let same = all[..nth].iter().find(|(_, it)| address.port() != 0 && it.port() == address.port() && overlaps(*it));
+        if let Some((other, _)) = same {
+            let source = std::io::Error::other(format!("`{other}` has the same port"));
+            return Err(Error::Socket { key, address, source });
+        }
+        if let Err(source) = TcpListener::bind((address.ip(), 0))
+            && source.kind() == ErrorKind::AddrNotAvailable
+        {
+            return Err(Error::Socket { key, address, source });
+        }
+    }
+    Ok(())
+}
+
+fn log_folder(folder: &Path, data: &Path) -> Result<(), Error> {
+    match inside(folder, data) {
+        Some(data) => Err(Error::LogFolderInside { folder: folder.to_owned(), data }),
+        None => can_write(folder),
+    }
+}
+
+fn log_file(path: &Path, data: &Path) -> Result<(), Error> {
+    for (is_wrong, why) in [
+        (inside(path, data).is_some(), "is inside the data folder"),
+        (path.is_symlink(), "is a symbolic link"),
+        (path.is_dir(), "is a directory"),
+    ] {
         if is_wrong {
             return Err(Error::LogFileRefused { path: path.to_owned(), why });
         }
@@ -114,12 +177,26 @@ fn log_file(path: &Path) -> Result<(), Error> {
     if path.exists() {
         return access(path, Access::WRITE_OK).map_err(|error| file("written", path)(error.into()));
     }
-    can_write(std::path::absolute(path).map_err(file("found", path))?.parent().unwrap_or(path))
+    can_write(path)
 }
 
-/// Checks that files can be created in the folder, or the folder in the nearest one that exists.
+/// The path itself, or the folder in which it would be created.
+fn nearest(path: &Path) -> &Path {
+    path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."))
+}
+
+/// Returns the real data folder, if the path leads into it.
+fn inside(path: &Path, data: &Path) -> Option<PathBuf> {
+    let real = nearest(path).canonicalize().ok()?;
+    data.canonicalize().ok().filter(|data| real.starts_with(data))
+}
+
+/// Fails if a file is in the folder's way.
+fn is_folder(folder: &Path) -> Result<(), Error> {
+    if nearest(folder).is_dir() { Ok(()) } else { Err(file("created", folder)(ErrorKind::NotADirectory.into())) }
+}
+
 fn can_write(folder: &Path) -> Result<(), Error> {
-    let nearest = folder.ancestors().find(|path| path.exists()).unwrap_or(Path::new("."));
-    // The dot makes it fail for a file.
-    access(nearest.join("."), Access::WRITE_OK).map_err(|error| file("written", folder)(error.into()))
+    is_folder(folder)?;
+    access(nearest(folder), Access::WRITE_OK).map_err(|error| file("written", folder)(error.into()))
 }
