@@ -3,6 +3,7 @@
 import os
 import shlex
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 from typing import Any
@@ -13,7 +14,20 @@ from support import Word, run, succeeds, wait_for
 
 Process = subprocess.Popen[bytes]
 NUMBERS = (1, 2, 3)
-ENVIRONMENT = ("HOME=/root", "PATH=/usr/sbin:/usr/bin", "AWS_EC2_METADATA_DISABLED=true")
+SIMULATED_TPM = "SYSTEMD_TPM2_DEVICE=swtpm:host=127.0.0.1,port=2321"
+ENVIRONMENT = ("HOME=/root", "PATH=/usr/sbin:/usr/bin", "AWS_EC2_METADATA_DISABLED=true", SIMULATED_TPM)
+TPM_UNIT = """[Unit]
+Before=basculed.service
+[Service]
+Type=forking
+StateDirectory=tpm
+ExecStart=swtpm socket --tpm2 --daemon --tpmstate dir=/var/lib/tpm --flags not-need-init,startup-clear \\
+    --server type=tcp,port=2321 --ctrl type=tcp,port=2322 --seccomp action=none
+[Install]
+WantedBy=multi-user.target
+"""
+# Nodes use plain HTTP only with private addresses.
+S3_HOST, S3_PORT = "10.0.0.100", "9000"
 # systemd-nspawn does not allow these by default.
 SANDBOX_CALLS = "landlock_create_ruleset landlock_add_rule landlock_restrict_self"
 
@@ -65,6 +79,7 @@ class Machine:
             f"link set dev {self.name} master lan up",
         )
         ip(self.network, "link set dev lo up", f"address add 192.0.2.{number}/24 dev eth0", "link set dev eth0 up")
+        ip(self.network, f"address add 10.0.0.{number}/24 dev eth0")
         for folder in ("changes/etc", "work", "root"):
             (self.folder / folder).mkdir(parents=True)
         hosts = "127.0.0.1 localhost\n" + "".join(f"192.0.2.{n} node{n}.example.internal\n" for n in NUMBERS)
@@ -143,6 +158,12 @@ class Machine:
     def write(self, path: str, text: str) -> None:
         self.run(f"cat >{shlex.quote(path)}", input=text)
 
+    def add_tpm(self) -> None:
+        """Gives the machine a simulated TPM, which outlasts a reboot."""
+        self.write("/etc/systemd/system/tpm.service", TPM_UNIT)
+        self.run("cat >>/etc/systemd/system.conf", input=f"ManagerEnvironment={SIMULATED_TPM}\n")
+        self.run("systemctl daemon-reexec; systemctl enable --now tpm")
+
     def service(self, name: str) -> str:
         """Returns a property of basculed.service."""
         return self.run(f"systemctl show --value --property {name} basculed").strip()
@@ -157,6 +178,7 @@ class Lan:
     def __init__(self, folder: Path) -> None:
         self.debian, self.folder, self.shared = debian_root(), folder, folder / "shared"
         self.machines: list[Machine] = []
+        self.servers: list[Process] = []
         self.shared.mkdir()
         self.switch = new_network_namespace()
         ip(self.switch, "link add name lan type bridge", "link set dev lan up")
@@ -170,6 +192,18 @@ class Lan:
         machine.wait_for_boot()
         return machine
 
+    def add_bucket(self, name: str) -> str:
+        """Starts an S3 server with one bucket, and returns its URL."""
+        ip(self.switch, "link set dev lo up", f"address add {S3_HOST}/24 dev lan")
+        python = ["nsenter", "--target", str(self.switch.pid), "--net", sys.executable]
+        command = [*python, "-m", "moto.server", "--host", S3_HOST, "--port", S3_PORT]
+        self.servers.append(subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL))
+        create = f"import http.client as h; c = h.HTTPConnection('{S3_HOST}', {S3_PORT}); c.request('PUT', '/{name}')"
+        wait_for(
+            "the bucket exists", lambda: succeeds(*python, "-c", f"{create}; assert c.getresponse().status == 200")
+        )
+        return f"http://{S3_HOST}:{S3_PORT}"
+
     def close(self) -> None:
         try:
             # pytest shows this if the test failed.
@@ -179,6 +213,9 @@ class Lan:
             for machine in self.machines:
                 machine.power_off()
                 machine.network.communicate()
+            for server in self.servers:
+                server.kill()
+                server.wait()
             self.switch.communicate()
             self.cgroup.rmdir()
             run("rm", "-rf", self.folder)

@@ -15,6 +15,7 @@ VALUES: dict[str, tuple[Word, ...]] = {
     "everything": ("--values", TREE / "tests/deployment/all-values.yaml"),
     "least": ("--set", "replicas=1,formCluster=false,networkPolicy.enabled=false,serviceAccount.create=false"),
 }
+PODS = [("StatefulSet", "bascule"), ("Job", "bascule-hook")]
 
 
 @pytest.mark.parametrize("values", VALUES)
@@ -44,6 +45,12 @@ def test_the_manifests_match_the_schemas_of_kubernetes(release_file: ReleaseFile
         ((*IMAGE, "--set", "console.url=events.example"), "url"),
         ((*IMAGE, "--set", "drainSeconds=0"), "drainSeconds"),
         ((*IMAGE, "--set", "proxyProtocolFrom={0.0.0.0/0}"), "proxyProtocolFrom"),
+        ((*IMAGE, "--set", "clusterDomain=cluster.local."), "clusterDomain"),
+        ((*IMAGE, "--set", "service.loadBalancerSourceRanges={10.0.0.0/8}"), "would restrict nothing"),
+        ((*IMAGE, "--set", "service.type=LoadBalancer,service.loadBalancerSourceRanges={10.0.0.1}"), "SourceRanges"),
+        ((*IMAGE, "--set", "extraContainers[0].name=a"), "image"),
+        ((*IMAGE, "--set", "extraContainers[0].name=bascule,extraContainers[0].image=a"), "extraContainers"),
+        ((*IMAGE, "--set", "affinity.podAntiAfinity.a=b"), "podAntiAfinity"),
     ],
 )
 def test_wrong_values_are_refused(release_file: ReleaseFile, words: tuple[str, ...], error: str) -> None:
@@ -55,7 +62,7 @@ def test_clients_reach_only_the_ports_that_are_turned_on(
     release_file: ReleaseFile, values: str, ports: set[int]
 ) -> None:
     rendered = manifests(release_file("*.tgz"), *VALUES[values])
-    (container,) = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["containers"]
+    container, *_ = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["containers"]
     named = {port["name"]: port["containerPort"] for port in container["ports"]}
     services = [rendered[key] for key in [("Service", "bascule"), ("Service", "bascule-console")] if key in rendered]
     assert {named[port["targetPort"]] for service in services for port in service["spec"]["ports"]} == ports
@@ -98,6 +105,8 @@ def test_the_defaults_of_the_templates_are_those_of_the_values(release_file: Rel
     """`--reuse-values` leaves out the values that the installed chart lacks."""
     added = "replicas serverCertificate recoveryPublicKey seal backup restore monitoring serviceAccount extraEnv"
     added += " extraEnvFrom extraVolumes extraVolumeMounts commonLabels commonAnnotations podLabels workloadLogin"
+    added += " clusterDomain service.loadBalancerSourceRanges extraContainers extraInitContainers affinity"
+    added += " podSecurityContext containerSecurityContext"
     without = ",".join(f"{name}=null" for name in added.split())
     assert manifests(release_file("*.tgz"), "--set", without) == manifests(release_file("*.tgz"))
 
@@ -121,7 +130,7 @@ def test_the_hook_checks_every_pod_that_the_schema_allows(release_file: ReleaseF
 
 def test_labels_and_annotations_reach_every_object_and_break_no_selector(release_file: ReleaseFile) -> None:
     rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
-    nodes, hook = (rendered[key]["spec"]["template"] for key in [("StatefulSet", "bascule"), ("Job", "bascule-hook")])
+    nodes, hook = (rendered[key]["spec"]["template"] for key in PODS)
     for document in [*rendered.values(), nodes, hook]:
         assert document["metadata"]["labels"]["team"] == "events"
         assert document["metadata"]["annotations"]["example.com/owner"] == "platform"
@@ -143,6 +152,53 @@ def test_the_rules_are_the_projects_alerts_for_the_scraped_job(release_file: Rel
     (endpoint,) = monitor["spec"]["podMetricsEndpoints"]
     assert {"action": "replace", "targetLabel": "job", "replacement": job} in endpoint["relabelings"]
     assert monitor["metadata"]["labels"]["release"] == rules["metadata"]["labels"]["release"] == "prometheus"
+
+
+@pytest.mark.parametrize(("values", "domain"), [("defaults", "cluster.local"), ("everything", "k8s.example")])
+def test_the_certificates_have_the_full_names(release_file: ReleaseFile, values: str, domain: str) -> None:
+    rendered = manifests(release_file("*.tgz"), *VALUES[values])
+    pod = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]
+    services = {name for kind, name in rendered if kind == "Service"} - {"bascule-nodes"}
+    expected = {name + end for name in services for end in ("", ".events", ".events.svc", f".events.svc.{domain}")}
+    for container in (pod["initContainers"][-1], pod["containers"][0]):
+        (names,) = (it["value"].split(",") for it in container["env"] if it["name"] == "BASCULE__TLS__NAMES")
+        assert names[:2] == [f"$(POD_NAME).bascule-nodes.events.svc{end}" for end in ("", f".{domain}")]
+        assert expected <= set(names)
+    if values == "everything":
+        requested = rendered["Certificate", "bascule"]["spec"]["dnsNames"]
+        assert expected | {f"*.bascule-nodes.events.svc.{domain}"} <= set(requested)
+
+
+def test_placement_sidecars_and_source_ranges_reach_their_objects(release_file: ReleaseFile) -> None:
+    values = yaml.safe_load((TREE / "tests/deployment/all-values.yaml").read_text())
+    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    nodes, hook = (rendered[key]["spec"]["template"]["spec"] for key in PODS)
+    assert nodes["affinity"] == values["affinity"]
+    assert hook["affinity"] == {"nodeAffinity": values["affinity"]["nodeAffinity"]}
+    assert nodes["containers"][1:] == values["extraContainers"] and len(hook["containers"]) == 1
+    assert nodes["initContainers"][:-1] == values["extraInitContainers"] and "initContainers" not in hook
+    for name in ("bascule", "bascule-console"):
+        assert rendered["Service", name]["spec"]["loadBalancerSourceRanges"] == ["10.0.0.0/8", "2001:db8::/32"]
+
+
+def test_a_change_of_a_security_context_keeps_its_other_fields(release_file: ReleaseFile) -> None:
+    changes = "podSecurityContext.runAsUser=1000,podSecurityContext.fsGroup=null"
+    changes += ",containerSecurityContext.readOnlyRootFilesystem=false"
+    rendered = manifests(release_file("*.tgz"), "--set", changes)
+    for pod in (rendered[key]["spec"]["template"]["spec"] for key in PODS):
+        assert pod["securityContext"] == {
+            "runAsNonRoot": True,
+            "runAsUser": 1000,
+            "runAsGroup": 65532,
+            "fsGroupChangePolicy": "OnRootMismatch",
+            "seccompProfile": {"type": "RuntimeDefault"},
+        }
+        for container in pod["containers"] + pod.get("initContainers", []):
+            assert container["securityContext"] == {
+                "allowPrivilegeEscalation": False,
+                "readOnlyRootFilesystem": False,
+                "capabilities": {"drop": ["ALL"]},
+            }
 
 
 def test_cert_manager_is_asked_for_all_names_and_writes_the_mounted_secret(release_file: ReleaseFile) -> None:

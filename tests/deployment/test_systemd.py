@@ -19,9 +19,12 @@ from systemd_machines import Lan, Machine, debian_root
 
 CONFIG = "/etc/bascule/basculed.toml"
 SCOPE = "--region eu-central-1 --account 000000000000"
+NODES = [f"node{number}.example.internal" for number in (1, 2, 3)]
+BUCKET_CREDENTIALS = "[default]\naws_access_key_id = AKIDEXAMPLE\naws_secret_access_key = example\n"
 COMMIT_OF_0_3_0 = "680f79c"
 # Describes what the setup of a node changes.
 MACHINE_STATE = f"""find /etc/bascule -printf '%p %u %m\\n' | sort; ls -A /var/lib/bascule; cat {CONFIG}
+    find /etc/systemd/system /run -maxdepth 2 -path '*bascule*' | sort
     systemctl show --property ActiveState,UnitFileState basculed"""
 
 
@@ -111,14 +114,30 @@ def single_node(lan: Lan, package: Path) -> Machine:
 
 def three_nodes(lan: Lan, package: Path) -> list[Machine]:
     machines = [new_machine(lan, package) for _ in range(3)]
-    (init,) = manual("operate/production.md", "Start the first node")
-    printed = re.findall(r"bascule-setup join .*", machines[0].run(init))
-    shown, _ = manual("operate/production.md", "Join the other nodes")
-    assert re.sub(r"bascule1\.\S+", "TOKEN", printed[0]) == shown.strip()
+    printed = re.findall(r"bascule-setup join .*", machines[0].run(f"bascule-setup init {SCOPE} {' '.join(NODES)}"))
     for machine, join in zip(machines[1:], printed, strict=True):
         machine.run(join)
     wait_for_margin(machines[0])
     return machines
+
+
+def commands(heading: str) -> list[str]:
+    """Returns the commands of a section of the production guide, each as one line."""
+    return [
+        line for block in manual("operate/production.md", heading) for line in block.replace("\\\n  ", "").splitlines()
+    ]
+
+
+def assert_sealed(machine: Machine) -> None:
+    report = machine.run(
+        f"setpriv --reuid bascule --regid bascule --init-groups basculed doctor --json --config {CONFIG}"
+    )
+    found = {finding["check"]: finding["status"] for finding in json.loads(report)["findings"]}
+    assert {found[name] for name in ("seal", "recovery_key", "key_files", "file_access", "backup_location")} == {
+        "ok"
+    }, report
+    assert not machine.run("grep -rl 'PRIVATE KEY' /etc/bascule /var/lib/bascule || true")
+    assert not machine.run("find /run -maxdepth 1 -name 'bascule-*'")
 
 
 def restart_with(machine: Machine, *credentials: str) -> None:
@@ -166,20 +185,75 @@ def steady_puts(machine: Machine) -> Iterator[None]:
     wait_for("all events are in the queue", all_arrived)
 
 
-def test_three_machines_form_a_cluster_as_the_manual_says(lan: Lan, package: Path) -> None:
-    first, *others = three_nodes(lan, package)
-    (check,) = manual("operate/production.md", "Check")
+def test_the_manual_takes_at_most_twelve_commands() -> None:
+    *on_own_machine, _ = commands("Install")
+    once = on_own_machine + commands("Start the first node") + commands("Save the keys") + commands("Check")
+    installs, joins = len(NODES), len(NODES) - 1
+    assert len(once) + installs + joins <= 12
+
+
+def test_three_machines_form_a_sealed_cluster_with_backups_as_the_manual_says(lan: Lan, package: Path) -> None:
+    first, *others = machines = [new_machine(lan, package) for _ in NODES]
+    url = lan.add_bucket("bascule-backups")
+    endpoint = f" --backup-endpoint {url}"
+    for machine in machines:
+        machine.add_tpm()
+        machine.write("bucket-credentials", BUCKET_CREDENTIALS)
+    (init,) = commands("Start the first node")
+    output = first.run(init + endpoint)
+
+    # The first machine also stands for the operator's own.
+    copy, delete, add_context = commands("Save the keys")
+    assert all(command in output for command in (copy, delete, add_context))
+    first.run(copy.replace("scp", "cp").replace(f"root@{NODES[0]}:", ""))
+    first.run(delete.replace(f"ssh root@{NODES[0]}", ""))
+    first.run(add_context)
+    printed = re.findall(r"bascule-setup join .*", output)
+    shown = re.sub(r"bascule-recovery-public-\S+", "KEY", re.sub(r"bascule1\.\S+", "TOKEN", printed[0]))
+    assert shown.replace(endpoint, "") == commands("Join the other nodes")[0]
+    for machine, join in zip(others, printed, strict=True):
+        machine.run(join)
+    wait_for_margin(first)
+
+    (check,) = commands("Check")
     wait_for("the status shows no problems", lambda: "no problems found" in first.run(check))
     nodes = status(first)["Nodes"]
     assert [node["Zone"] for node in nodes] == ["zone-1", "zone-2", "zone-3"]
     add_route(first.bascule)
     expect_event(first.bascule, put_event(first.bascule))
 
+    bucket = f"s3://bascule-backups/prod --set backup.endpoint={url} --set backup.region=eu-central-1"
+    verify = f"bascule backup verify {bucket} --set backup.credentials_file=/etc/bascule/backup-credentials"
+    wait_for("the recovery key opens a backup", lambda: first.succeeds(f"{verify} --recovery-key prod/recovery.key"))
+    for machine in machines:
+        assert_sealed(machine)
+    others[0].run(manual("operate/production.md", "Connect operators and applications")[1])
+
     others[0].shut_down()
     others[0].power_on()
     others[0].wait_for_boot()
     assert others[0].service("ActiveState") == "active"
     wait_for_margin(first)
+    first.run("systemctl stop basculed")
+    expect_event(first.bascule, put_event(first.bascule))
+
+
+def test_a_supplied_secret_seals_a_node_that_backs_up_to_a_folder(lan: Lan, package: Path) -> None:
+    machine = new_machine(lan, package)
+    machine.run("umask 077; head -c 32 /dev/urandom | base64 >/run/secret; install -d -o bascule -m 700 /srv/backups")
+    (key,) = re.findall(r'"(.*)"', machine.run("basculed recovery-key create recovery.key"))
+    options = f"--seal secret:/run/secret --recovery-public-key {key} --backup /srv/backups --backup-keep 3"
+    assert "recovery.key" not in machine.run(f"bascule-setup init {SCOPE} {options} --backup-interval 1h {NODES[0]}")
+    machine.run("mv /run/bascule-handover prod; bascule context add prod --file prod/context.toml --use")
+    assert_sealed(machine)
+    verify = "bascule backup verify /srv/backups --recovery-key recovery.key"
+    wait_for("the recovery key opens a backup", lambda: machine.succeeds(verify))
+    assert {"keep = 3", 'interval = "1h"'} <= set(machine.run(f"cat {CONFIG}").splitlines())
+
+    machine.run("mv /run/secret /run/late; systemctl restart basculed || true")
+    assert not machine.succeeds("basculed health")
+    machine.run("mv /run/late /run/secret")
+    wait_for("the node starts once the secret is there", lambda: machine.succeeds("bascule whoami"))
 
 
 def test_a_node_without_its_peers_does_not_hold_up_the_boot(lan: Lan, package: Path) -> None:
@@ -209,6 +283,9 @@ def test_a_refused_setup_changes_nothing(lan: Lan, package: Path) -> None:
         assert machine.run(MACHINE_STATE) == before, arguments
 
     node1, node2 = "node1.example.internal", "node2.example.internal"
+    bucket = "--backup s3://backups/a --backup-endpoint http://127.0.0.1:9"
+    first.write("credentials", BUCKET_CREDENTIALS)
+    first.run("touch /etc/empty.toml /run/open /run/short; chmod 644 /etc/empty.toml /run/open; chmod 600 /run/short")
     for arguments, code, message in [
         ("", 2, "must be init or join"),
         (f"init {node1}", 2, "--region is missing"),
@@ -225,6 +302,26 @@ def test_a_refused_setup_changes_nothing(lan: Lan, package: Path) -> None:
         (f"init {SCOPE} --account 12 {node1}", 1, "node.account"),
         (f"init {SCOPE} --allow-private 10.0.0.0/99 {node1}", 1, "delivery.allow_private"),
         (f"join {SCOPE} {node1}=a --token x", 1, "the node was not created"),
+        (f"init {SCOPE} {node1} --seal yes", 2, "--seal must be"),
+        (f"init {SCOPE} {node1} --seal provider:vault", 2, "needs --providers"),
+        (f"init {SCOPE} {node1} --providers /root/a.toml", 2, "the service cannot see"),
+        (f"join {SCOPE} {node1}=a --token x --seal tpm", 2, "--recovery-public-key is missing"),
+        (f"init {SCOPE} {node1} --backup backups", 2, "needs an absolute path"),
+        (f"init {SCOPE} {node1} --backup /tmp/a", 2, "the service cannot see"),
+        (f"init {SCOPE} {node1} --backup s3://backups/a", 2, "needs --backup-credentials"),
+        (f"init {SCOPE} {node1} --backup /srv --backup-ca a", 2, "no options for a bucket"),
+        (f"init {SCOPE} {node1} --backup /srv --backup-keep x", 2, "--backup-keep"),
+        (f"init {SCOPE} {node1} --backup-keep 3", 2, "--backup is missing"),
+        (f"init {SCOPE} {node1} --seal tpm", 1, "cannot use a TPM"),
+        (f"init {SCOPE} {node1} --seal secret:/run/none", 1, "is not a file"),
+        (f"init {SCOPE} {node1} --seal secret:/etc/hosts", 1, "is on a disk"),
+        (f"init {SCOPE} {node1} --seal secret:/run/open", 1, "open to all users"),
+        (f"init {SCOPE} {node1} --seal secret:/run/short", 1, "needs at least 32"),
+        (f"init {SCOPE} {node1} --seal provider:a --providers /etc/empty.toml", 1, "does not define it"),
+        (f"init {SCOPE} {node1} --recovery-public-key a", 1, "not a public recovery key"),
+        (f"init {SCOPE} {node1} --backup /srv", 1, "no backup can be saved"),
+        (f"init {SCOPE} {node1} {bucket} --backup-credentials none", 1, "is not a file"),
+        (f"init {SCOPE} {node1} {bucket} --backup-credentials credentials", 1, "no backup can be saved"),
     ]:
         check(first, arguments, code, message)
 
@@ -347,7 +444,6 @@ def test_a_backup_is_restored_as_the_manual_says(lan: Lan, package: Path, place:
     assert not restored.run("find /var/lib/bascule /etc/bascule/keys /etc/bascule/pki ! -user bascule")
     expect_event(restored.bascule, order)
 
-    join, _ = manual("operate/production.md", "Join the other nodes")
-    join = join.replace("node2", other.name).replace("zone-2", zone(other))
-    other.run(join.replace("TOKEN", new_token(restored, other)))
+    node = f"{other.name}.example.internal={zone(other)}"
+    other.run(f"bascule-setup join {SCOPE} {node} --token {new_token(restored, other)}")
     wait_for("the other node is ready", lambda: other.succeeds("basculed health"))

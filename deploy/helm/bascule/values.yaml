@@ -42,6 +42,10 @@ formCluster: true
 # delete meanwhile may get the mistake too.
 config: ""
 
+# The DNS domain of the Kubernetes cluster. The server certificates name the Services and pods with and without it.
+# A change replaces the pods, which then get new certificates.
+clusterDomain: cluster.local
+
 # Further names for the server certificates, such as that of a load balancer.
 # A change replaces the pods, which then get new certificates.
 tlsNames: []
@@ -113,6 +117,8 @@ service:
   annotations: {}
   # For the types NodePort and LoadBalancer. With Cluster, nodes see the address of a machine instead of the sender's.
   externalTrafficPolicy: Local
+  # For the type LoadBalancer: the ranges from which it accepts clients, also of the console. If empty, it accepts all.
+  loadBalancerSourceRanges: []
 
 # The addresses or ranges of load balancers that send the PROXY protocol; see docs/operate/deploy.md#load-balancers.
 # A listed address cannot connect without the header, so listing loopback would break `/etc/bascule/cli` and `kubectl
@@ -177,6 +183,14 @@ extraEnvFrom: []
 extraVolumes: []
 extraVolumeMounts: []
 
+# Further containers of each node's pod, in Kubernetes' form and with their own security context. They can mount
+# extraVolumes. The init containers start before the chart's own, so a sidecar among them can supply credentials.
+extraContainers: []
+extraInitContainers: []
+
+# The affinity of the nodes' pods, in Kubernetes' form. The pod of the hook gets only its nodeAffinity.
+affinity: {}
+
 # For all objects of the release, and their pods.
 commonLabels: {}
 commonAnnotations: {}
@@ -187,3 +201,9 @@ podAnnotations: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# Each field replaces the chart's field of that name, and null removes it. The chart's fields meet the Pod Security
+# Standard `restricted`. Choose the user before the first start, because the files on the volumes keep their owner.
+# The chart sets runAsNonRoot, runAsUser, runAsGroup and fsGroup (all three 65532), fsGroupChangePolicy and seccompProfile.
+podSecurityContext: {}
+# The chart sets allowPrivilegeEscalation, readOnlyRootFilesystem and capabilities.
+containerSecurityContext: {}

@@ -84,11 +84,61 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}
 
+{{- define "bascule.clusterDomain" -}}
+{{ .Values.clusterDomain | default "cluster.local" }}
+{{- end -}}
+
 {{/* The names under which clients reach any node, separated by commas. */}}
 {{- define "bascule.serverNames" -}}
-{{- $name := include "bascule.name" . -}}
-{{- $own := list $name (printf "%s.%s" $name .Release.Namespace) (printf "%s.%s.svc" $name .Release.Namespace) "localhost" "127.0.0.1" -}}
-{{ concat $own .Values.tlsNames | uniq | join "," }}
+{{- $services := list (include "bascule.name" .) -}}
+{{- if .Values.console.enabled }}{{ $services = append $services (printf "%s-console" (first $services)) }}{{ end -}}
+{{- $own := list -}}
+{{- range $services -}}
+{{- $short := printf "%s.%s" . $.Release.Namespace -}}
+{{- $own = concat $own (list . $short (printf "%s.svc" $short) (printf "%s.svc.%s" $short (include "bascule.clusterDomain" $))) -}}
+{{- end -}}
+{{ concat $own (list "localhost" "127.0.0.1") .Values.tlsNames | uniq | join "," }}
+{{- end -}}
+
+{{/* How both Services for clients are reached. */}}
+{{- define "bascule.serviceType" -}}
+type: {{ .Values.service.type }}
+{{- if ne .Values.service.type "ClusterIP" }}
+externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
+{{- end }}
+{{- with .Values.service.loadBalancerSourceRanges }}
+{{- if ne $.Values.service.type "LoadBalancer" }}
+{{- fail (printf "service.loadBalancerSourceRanges would restrict nothing, because service.type is %s. Set it to LoadBalancer, or use networkPolicy.clients" $.Values.service.type) }}
+{{- end }}
+loadBalancerSourceRanges: {{- toYaml . | nindent 2 }}
+{{- end }}
+{{- end -}}
+
+{{/*
+A security context. Takes the chart's `own` fields and the `changes` of the values, so that a change of one field keeps
+the others. Helm's own merge would do that only without `--reuse-values`.
+*/}}
+{{- define "bascule.securityContext" -}}
+{{- $fields := fromYaml .own -}}
+{{- range $name, $value := .changes -}}
+{{- if kindIs "invalid" $value }}{{ $_ := unset $fields $name }}{{ else }}{{ $_ := set $fields $name $value }}{{ end -}}
+{{- end -}}
+securityContext: {{- toYaml $fields | nindent 2 }}
+{{- end -}}
+
+{{- define "bascule.podSecurity" -}}
+runAsNonRoot: true
+runAsUser: 65532
+runAsGroup: 65532
+fsGroup: 65532
+fsGroupChangePolicy: OnRootMismatch
+seccompProfile: {type: RuntimeDefault}
+{{- end -}}
+
+{{- define "bascule.containerSecurity" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
 {{- end -}}
 
 {{/* Ends the name of the scripts' ConfigMap, so that a running pod never gets other scripts. */}}
@@ -100,13 +150,7 @@ annotations: {{- toYaml . | nindent 2 }}
 {{- define "bascule.pod" -}}
 automountServiceAccountToken: false
 enableServiceLinks: false
-securityContext:
-  runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
-  fsGroupChangePolicy: OnRootMismatch
-  seccompProfile: {type: RuntimeDefault}
+{{ include "bascule.securityContext" (dict "own" (include "bascule.podSecurity" .) "changes" .Values.podSecurityContext) }}
 {{- with .Values.image.pullSecrets }}
 imagePullSecrets:
   {{- range . }}
@@ -140,10 +184,7 @@ priorityClassName: {{ . | quote }}
 {{- $repository := required "image.repository is not set, and no public registry has the image. Push it to your own, and name it there" .Values.image.repository -}}
 image: {{ printf "%s:%s" $repository (.Values.image.tag | default .Chart.AppVersion) | quote }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-securityContext:
-  allowPrivilegeEscalation: false
-  readOnlyRootFilesystem: true
-  capabilities: {drop: [ALL]}
+{{ include "bascule.securityContext" (dict "own" (include "bascule.containerSecurity" .) "changes" .Values.containerSecurityContext) }}
 {{- end -}}
 
 {{/* Both containers of a node's pod. It ends with `volumeMounts`, so that a container can add its own. */}}
@@ -170,7 +211,7 @@ env:
   - {name: BASCULE__NODE__DATA, value: /var/lib/bascule/data}
   - {name: BASCULE__KEYS__ROOT, value: /var/lib/bascule-keys/keys/root.key}
   - {name: BASCULE__TLS__FOLDER, value: /var/lib/bascule-keys/pki}
-  - {name: BASCULE__TLS__NAMES, value: "{{ $host }},{{ include "bascule.serverNames" . }}"}
+  - {name: BASCULE__TLS__NAMES, value: "{{ $host }},{{ $host }}.{{ include "bascule.clusterDomain" . }},{{ include "bascule.serverNames" . }}"}
   - {name: BASCULE__PEERS__ADDRESS, value: "{{ $host }}:6473"}
   - {name: BASCULE__LISTEN__GRPC, value: "0.0.0.0:6470"}
   {{- if or .Values.awsEndpoint .Values.workloadLogin }}

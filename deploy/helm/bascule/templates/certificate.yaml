@@ -1,6 +1,7 @@
 {{- /* Asks cert-manager for the server certificate that all nodes share. */ -}}
 {{- with (.Values.serverCertificate).issuerRef }}
-{{- $hosts := list (printf "*.%s" (include "bascule.domain" $)) }}
+{{- $pods := printf "*.%s" (include "bascule.domain" $) }}
+{{- $hosts := list $pods (printf "%s.%s" $pods (include "bascule.clusterDomain" $)) }}
 {{- $addresses := list }}
 {{- range include "bascule.serverNames" $ | splitList "," }}
 {{- if regexMatch "^[0-9.]+$|:" . }}{{ $addresses = append $addresses . }}{{ else }}{{ $hosts = append $hosts . }}{{ end }}

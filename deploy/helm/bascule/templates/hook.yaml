@@ -31,6 +31,11 @@ spec:
       {{- include "bascule.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}-hook
       restartPolicy: Never
+      {{- /* A rule that keeps the nodes' pods apart could leave no machine for this one. */}}
+      {{- with (.Values.affinity).nodeAffinity }}
+      affinity:
+        nodeAffinity: {{- toYaml . | nindent 10 }}
+      {{- end }}
       containers:
         - name: hook
           command:

@@ -4,10 +4,7 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "bascule.metadata" (dict "root" . "suffix" "-console" "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.service.type }}
-  {{- if ne .Values.service.type "ClusterIP" }}
-  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
-  {{- end }}
+  {{- include "bascule.serviceType" . | nindent 2 }}
   selector:
     statefulset.kubernetes.io/pod-name: {{ include "bascule.name" . }}-0
   ports:

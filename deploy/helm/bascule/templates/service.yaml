@@ -3,10 +3,7 @@ apiVersion: v1
 kind: Service
 metadata: {{- include "bascule.metadata" (dict "root" . "annotations" .Values.service.annotations) | nindent 2 }}
 spec:
-  type: {{ .Values.service.type }}
-  {{- if ne .Values.service.type "ClusterIP" }}
-  externalTrafficPolicy: {{ .Values.service.externalTrafficPolicy }}
-  {{- end }}
+  {{- include "bascule.serviceType" . | nindent 2 }}
   selector: {{- include "bascule.selector" . | nindent 4 }}
   ports:
     - {name: grpc, port: 6470, targetPort: grpc}

@@ -24,6 +24,9 @@ spec:
       serviceAccountName: {{ include "bascule.serviceAccount" . | quote }}
       # The drain, the calls before it, and a clean stop, which can take `limits.stop_ms` (40 s).
       terminationGracePeriodSeconds: {{ add .Values.drainSeconds 120 }}
+      {{- with .Values.affinity }}
+      affinity: {{- toYaml . | nindent 8 }}
+      {{- end }}
       topologySpreadConstraints:
         - topologyKey: {{ .Values.topologyKey | quote }}
           maxSkew: 1
@@ -40,6 +43,9 @@ spec:
             matchExpressions:
               - {key: apps.kubernetes.io/pod-index, operator: In, values: ["0", "1", "2"]}
       initContainers:
+        {{- with .Values.extraInitContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         - name: prepare
           command: [/etc/bascule/prepare]
           {{- include "bascule.container" . | nindent 10 }}
@@ -81,6 +87,9 @@ spec:
           lifecycle:
             preStop:
               exec: {command: [/etc/bascule/drain, {{ .Values.drainSeconds | quote }}]}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: config
           projected:
