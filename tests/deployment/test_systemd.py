@@ -129,13 +129,10 @@ def commands(heading: str) -> list[str]:
 
 
 def assert_sealed(machine: Machine) -> None:
-    report = machine.run(
-        f"setpriv --reuid bascule --regid bascule --init-groups basculed doctor --json --config {CONFIG}"
-    )
+    report = machine.run(f"runuser -u bascule -- basculed doctor --json --config {CONFIG}")
     found = {finding["check"]: finding["status"] for finding in json.loads(report)["findings"]}
-    assert {found[name] for name in ("seal", "recovery_key", "key_files", "file_access", "backup_location")} == {
-        "ok"
-    }, report
+    for name in ("seal", "recovery_key", "key_files", "file_access", "backup_location"):
+        assert found[name] == "ok", report
     assert not machine.run("grep -rl 'PRIVATE KEY' /etc/bascule /var/lib/bascule || true")
     assert not machine.run("find /run -maxdepth 1 -name 'bascule-*'")
 
