@@ -234,6 +234,18 @@ def test_three_machines_form_a_sealed_cluster_with_backups_as_the_manual_says(la
     first.run("systemctl stop basculed")
     expect_event(first.bascule, put_event(first.bascule))
 
+    # All nodes are lost, and the first is restored from the bucket under its old seal.
+    for machine in others:
+        machine.shut_down()
+    move_aside, _, restore, _ = manual("operate/backup.md", "Restore")
+    restore = restore.replace("/backups/monday.backup", "s3://bascule-backups/prod --set seal.secret_file=/run/seal")
+    restore = restore.replace("--root-key /safe/root.key", "--recovery-key /root/prod/recovery.key")
+    first.run(move_aside + manual("security/seal.md", "Commands on a stopped node")[0] + restore)
+    first.run("rm /run/seal; systemctl start basculed")
+    first.run(manual("security/seal.md", "A new node")[0])
+    assert "default" in first.bascule("--context", "/dev/shm/operator/context.toml", "bus", "list")
+    assert_sealed(first)
+
 
 def test_a_supplied_secret_seals_a_node_that_backs_up_to_a_folder(lan: Lan, package: Path) -> None:
     machine = new_machine(lan, package)

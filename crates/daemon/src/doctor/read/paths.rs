@@ -92,7 +92,9 @@ fn named(settings: &Settings) -> Vec<(PathBuf, Content)> {
             let content = match path {
                 _ if provider.credentials_file() == Some(path) => Secret,
                 _ if provider.ca_file() == Some(path) => Authorities,
-                _ => Other,
+                _ if provider.loads_module() => Other,
+                // The token of a service account.
+                _ => Data,
             };
             add(content, Some(&path.to_owned()));
         }
