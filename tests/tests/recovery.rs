@@ -5,6 +5,7 @@
 //! Never: takes a report as proof of what was kept.
 
 mod emergency_backup;
+mod grown;
 mod survivor;
 
 use std::collections::BTreeSet;

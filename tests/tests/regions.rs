@@ -8,6 +8,7 @@ mod acceptance;
 mod commands;
 mod failover;
 mod forwarding;
+mod growth;
 mod policies;
 mod producers;
 mod resources;

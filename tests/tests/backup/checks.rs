@@ -64,7 +64,11 @@ async fn check_and_doctor_try_the_settings() -> Outcome {
         (format!("delivery.roots={at}/missing"), "configuration", "missing"),
         (format!("delivery.log_file={at}"), "configuration", "is a directory"),
         (format!("delivery.log_folder={config}"), "configuration", "not a directory"),
-        ("listen.grpc=127.0.0.1:1 listen.aws=127.0.0.1:1".to_owned(), "configuration", "`listen.grpc` has the same port"),
+        (
+            "listen.grpc=127.0.0.1:1 listen.aws=127.0.0.1:1".to_owned(),
+            "configuration",
+            "`listen.grpc` has the same port",
+        ),
         ("delivery.lend_aws_credentials=000000000000".to_owned(), "configuration", "AWS_"),
     ] {
         let (code, said) = run(&["check"], &settings)?;

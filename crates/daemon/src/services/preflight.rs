@@ -137,13 +137,15 @@ fn listeners(listen: &ListenConfig) -> Result<(), Error> {
         ("listen.peer", listen.peer),
         ("listen.region", listen.region),
     ];
-    let all: Vec<(&'static str, SocketAddr)> = all.into_iter().filter_map(|(key, address)| Some((key, address?))).collect();
+    let all: Vec<(&'static str, SocketAddr)> =
+        all.into_iter().filter_map(|(key, address)| Some((key, address?))).collect();
     for (nth, (key, address)) in all.iter().copied().enumerate() {
         let overlaps = |other: SocketAddr| {
             let is_any = address.ip().is_unspecified() || other.ip().is_unspecified();
             other.ip() == address.ip() || (is_any && other.is_ipv4() == address.is_ipv4())
         };
-        let same = all[..nth].iter().find(|(_, it)| address.port() != 0 && it.port() == address.port() && overlaps(*it));
+        let same =
+            all[..nth].iter().find(|(_, it)| address.port() != 0 && it.port() == address.port() && overlaps(*it));
         if let Some((other, _)) = same {
             let source = std::io::Error::other(format!("`{other}` has the same port"));
             return Err(Error::Socket { key, address, source });
