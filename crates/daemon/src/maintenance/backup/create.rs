@@ -183,7 +183,7 @@ pub(super) struct Capture {
 }
 
 impl Capture {
-    /// Returns `None` after the last content.
+    /// Returns `None` after the last content. `Losses` relies on this order.
     pub(super) async fn next(&mut self) -> Result<Option<Content>, Refusal> {
         if let Some((group, chunk)) = self.snapshot.next_chunk().await.map_err(unavailable)? {
             let service = self.service.clone();

@@ -92,7 +92,7 @@ pub enum FileError {
     )]
     LostPart(String),
     /// The damage may have taken settings, without which nothing is safe to restore.
-    #[error("it is damaged among its policies, keys and other settings, which cannot be skipped. Use another backup")]
+    #[error("the damage may include policies, keys or other settings, which cannot be skipped. Use another backup")]
     LostSettings,
     /// An audit segment cannot be stored.
     #[error("its audit logs cannot be restored: {0}")]
@@ -263,12 +263,13 @@ impl<R: Read> BackupReader<R> {
     pub fn read(&mut self) -> Result<Option<GroupRows>, FileError> {
         let mut plain = self.next_content()?;
         while let Some(part) = AuditPart::decode(&plain) {
+            self.losses.as_mut().map_or(Ok(()), Losses::reach_audit_logs)?;
             self.audit.count(&part);
             self.audit_import.as_mut().map_or(Ok(()), |import| import.add(part)).map_err(FileError::Audit)?;
             plain = self.next_content()?;
         }
         if plain.is_empty() {
-            self.losses.as_mut().map_or(Ok(()), Losses::end)?;
+            self.losses.as_mut().map_or(Ok(()), Losses::reach_audit_logs)?;
             if self.is_cut_off {
                 return Ok(None);
             }
@@ -312,7 +313,7 @@ impl<R: Read> BackupReader<R> {
                     losses.lose(format!("the record at byte {at} is damaged"))
                 }
                 FileError::Damaged(at) | FileError::Truncated(at) => {
-                    losses.lose(format!("everything from byte {at} on is unreadable"));
+                    losses.lose_rest(format!("everything from byte {at} on is unreadable"));
                     self.is_cut_off = true;
                     return Ok(Bytes::new());
                 }

@@ -55,7 +55,7 @@ fn create_node(
     skip_damaged: bool,
 ) -> Result<BackupReport, Error> {
     let (mut reader, root) = source.open(folder.path())?;
-    reader.losses = skip_damaged.then(Losses::default);
+    reader.losses = skip_damaged.then(|| Losses::of(&reader.backup));
     let (identity, salvage) = write_node(source, (&mut reader, &root), settings, folder)?;
     data_dir::create_dir(settings.root_key.parent().unwrap_or(folder.path()))?;
     root.store(&settings.root_key, settings.seal())?;
