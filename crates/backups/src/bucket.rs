@@ -133,7 +133,8 @@ impl Bucket {
             if cause.is_some() || self.clock.boot().since(began) >= patience_ms {
                 let path = target.split('?').next().unwrap_or_default();
                 let text = format!("{method} {}{path} failed: {why}", self.url);
-                return Err(Error { text, cause: cause.unwrap_or(Cause::Other) });
+                let lasting = if is_wrong_tls(&why) { Cause::Other } else { Cause::Outage };
+                return Err(Error { text, cause: cause.unwrap_or(lasting) });
             }
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
             pause_ms = (2 * pause_ms).min(REQUEST_PAUSE_LIMIT_MS);
@@ -164,7 +165,7 @@ impl Bucket {
     async fn credentials(&self) -> Result<Arc<Credentials>, Error> {
         let path = match &self.login {
             Login::Role(role) => {
-                return role.get().await.map_err(|error| Error::new(format!("no AWS credentials: {error}")));
+                return role.get().await.map_err(|error| without_credentials(&error.to_string()));
             }
             Login::File(path) => path.clone(),
         };
@@ -198,6 +199,18 @@ fn cause(status: u16, code: Option<&str>) -> Option<Cause> {
         (404, _) => Some(Cause::Lost),
         _ => Some(Cause::Refused),
     }
+}
+
+/// Whether a connection has failed in a way that no wait mends. Only the text of a `Failure` tells that.
+fn is_wrong_tls(why: &str) -> bool {
+    ["certificate", "does not speak TLS"].iter().any(|words| why.contains(words))
+}
+
+/// The service that issues a role's credentials can have an outage too.
+fn without_credentials(why: &str) -> Error {
+    let is_down = ["the connection failed", "in time", "status 5"].iter().any(|words| why.contains(words));
+    let cause = if is_down && !is_wrong_tls(why) { Cause::Outage } else { Cause::Other };
+    Error { text: format!("no AWS credentials: {why}"), cause }
 }
 
 /// Leaves out the server's message, which may quote the signed request with its session token.

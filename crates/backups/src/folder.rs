@@ -22,6 +22,7 @@ fn failed(verb: &str, path: &Path) -> impl FnOnce(io::Error) -> Error {
             ErrorKind::NotFound => Cause::Lost,
             _ if error.raw_os_error() == Some(EIO) => Cause::Lost,
             ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => Cause::Refused,
+            ErrorKind::TimedOut | ErrorKind::StaleNetworkFileHandle | ErrorKind::HostUnreachable => Cause::Outage,
             _ => Cause::Other,
         };
         Error { text: format!("cannot {verb} `{}`: {error}", path.display()), cause }

@@ -4,12 +4,12 @@ use futures_util::future::join_all;
 
 use bascule_model::time::Millis;
 
+use crate::Error;
 use crate::limits::{CHECKED_MIN_BYTES, CHECKED_ONE_IN_PARTS, CONCURRENT_LIMIT_PARTS, PART_CHECK_LIMIT_MS};
 use crate::names::Series;
 use crate::part::Part;
 use crate::store::Store;
 use crate::upload::is_present;
-use crate::{Cause, Error};
 
 /// The parts of an earlier backup.
 #[derive(Default)]
@@ -41,7 +41,7 @@ pub async fn inspect(store: &Store, series: &Series, parts: Vec<Part>, now: Mill
                     part.checked = now;
                     intact.push(part);
                 }
-                Err(error) if error.cause == Cause::Other => return Err(error),
+                Err(error) if !error.cause.concerns_one_object() => return Err(error),
                 Err(error) => {
                     tracing::warn!(%error, "a stored part of earlier backups cannot be used");
                     damaged.push(part);

@@ -42,13 +42,25 @@ pub enum Cause {
     Lost,
     /// The location answers, but forbids this use of it, as a lock does.
     Refused,
-    /// Anything else, such as an outage.
+    /// The location does not answer, or not now. The settings may be right.
+    Outage,
+    /// Anything else, such as wrong settings.
     Other,
+}
+
+impl Cause {
+    const fn concerns_one_object(self) -> bool {
+        matches!(self, Self::Lost | Self::Refused)
+    }
 }
 
 impl Error {
     const fn new(text: String) -> Self {
         Self { text, cause: Cause::Other }
+    }
+
+    const fn outage(text: String) -> Self {
+        Self { text, cause: Cause::Outage }
     }
 }
 

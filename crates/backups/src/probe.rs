@@ -23,7 +23,7 @@ pub async fn probe(store: &Store, unique: &str) -> Result<Option<String>, Error>
         }
         Ok::<_, Error>(refusal)
     };
-    let late = || Error::new(format!("it has not responded for {} s", PROBE_LIMIT_MS / 1_000));
+    let late = || Error::outage(format!("it has not responded for {} s", PROBE_LIMIT_MS / 1_000));
     tokio::time::timeout(Duration::from_millis(PROBE_LIMIT_MS), steps).await.unwrap_or_else(|_| Err(late()))
 }
 

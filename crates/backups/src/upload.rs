@@ -17,7 +17,7 @@ use crate::names::Series;
 use crate::part::Part;
 use crate::store::{Listing, Store};
 use crate::unlisted::Unlisted;
-use crate::{Cause, Error, blocking};
+use crate::{Error, blocking};
 
 /// A backup that is being stored.
 pub struct Upload<'a> {
@@ -83,9 +83,9 @@ impl<'a> Upload<'a> {
         let key = Secret::generate(&*self.entropy).map_err(|error| Error::new(error.to_string()))?;
         let (part, stored) =
             blocking(&*self.store.spawn, move || Part::encrypt((name, digest), &key, plain, began)).await?;
-        // Before the write, which may succeed although its response is lost.
-        self.unlisted.add(&part, self.began);
         self.put(&part.name, stored).await?;
+        // If only the response to a write is lost, the next attempt deletes that part and writes a new one.
+        self.unlisted.add(&part, self.began);
         self.read_back(part).await
     }
 
@@ -137,7 +137,7 @@ impl<'a> Upload<'a> {
 /// Returns `None` if this part is the trouble, so that a new one may do better.
 fn unless_unusable(result: Result<Part, Error>) -> Result<Option<Part>, Error> {
     match result {
-        Err(error) if error.cause != Cause::Other => Ok(None),
+        Err(error) if error.cause.concerns_one_object() => Ok(None),
         other => other.map(Some),
     }
 }

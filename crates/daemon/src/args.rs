@@ -107,7 +107,7 @@ pub struct Check {
     /// The configuration.
     #[command(flatten)]
     pub configured: ConfigArgs,
-    /// Do not test `backup.location`, so that its outage does not fail the check.
+    /// Do not test `backup.location`.
     #[arg(long)]
     pub offline: bool,
 }

@@ -68,7 +68,8 @@ pub fn doctor(options: DoctorOptions) -> Result<(String, u8), Error> {
     let DoctorOptions { mut sources, form, by_responsibility, fail_on, expiry_seconds } = options;
     let read = node_settings::read(&mut sources);
     let problems = read.as_ref().err().map(|refused| refused.0.iter().map(ToString::to_string).collect());
-    let problems = problems.or_else(|| read.as_ref().ok().map(preflight::problems));
+    let of_start = |settings| preflight::problems(settings).into_iter().filter(|it| !preflight::awaits_systemd(it));
+    let problems = problems.or_else(|| read.as_ref().ok().map(|settings| of_start(settings).collect()));
     let configuration = ConfigReadings { file: sources.file.clone(), problems: problems.unwrap_or_default() };
     let air = Env { clock: Arc::new(System), entropy: Arc::new(System) };
     let readings = read::read(configuration, read.as_ref().ok(), &air);

@@ -127,9 +127,13 @@ fn check(mut sources: ConfigSources, offline: bool) -> Result<(), Error> {
     if let Some(location) = settings.backup.location.as_ref().filter(|_| !offline && problems.is_empty()) {
         match backup_location::test(location, settings) {
             Ok(warning) => warnings.extend(warning),
-            Err(problem) => problems.push(problem),
+            // A start may depend on this check, and must not depend on the location.
+            Err(it) if it.is_outage => warnings.push(format!("{}. If this is no outage, correct `[backup]`", it.why)),
+            Err(it) => problems.push(it.why),
         }
     }
+    let unchecked = problems.extract_if(.., |problem| preflight::awaits_systemd(problem));
+    warnings.extend(unchecked.map(|why| format!("a file that systemd supplies at the start was not checked: {why}")));
     if !problems.is_empty() {
         let source = || ValueSource::File(sources.file.clone().unwrap_or_default());
         return Err(

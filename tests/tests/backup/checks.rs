@@ -69,6 +69,7 @@ async fn check_and_doctor_try_the_settings() -> Outcome {
             "configuration",
             "`listen.grpc` has the same port",
         ),
+        ("delivery.log_folder=/proc/logs".to_owned(), "configuration", "/proc/logs"),
         ("delivery.lend_aws_credentials=000000000000".to_owned(), "configuration", "AWS_"),
     ] {
         let (code, said) = run(&["check"], &settings)?;
@@ -86,5 +87,28 @@ async fn check_and_doctor_try_the_settings() -> Outcome {
     s3.lock(Some(""));
     let (code, said) = run(&["check"], &trusted)?;
     ensure!(code == Some(0) && said.contains("refuses deletions"), "{said}");
+
+    // A start may depend on `check`, so what only lasts for a while is a warning there.
+    let closed = TcpListener::bind("127.0.0.1:0").await?.local_addr()?;
+    let down = format!("backup.location={LOCATION} backup.endpoint=http://{closed} {credentials}");
+    for settings in [down.as_str(), "listen.admin_token_file=/run/credentials/basculed.service/token"] {
+        let (code, said) = run(&["check"], settings)?;
+        ensure!(code == Some(0) && said.starts_with("warning: "), "{settings}: {said}");
+    }
+    ensure!(run(&["doctor"], &down)?.0 == Some(2));
+
+    let plain = "log.level=info";
+    ensure!(run(&["init"], plain)?.0 == Some(0));
+    assert_eq!(run(&["check"], plain)?, valid);
+    let other = tempfile::tempdir()?;
+    let mut init = Command::new(Program::Daemon.find()?);
+    ensure!(init.args(["init", "--config", &write_config(other.path())?]).output()?.status.success());
+    for settings in [
+        format!("node.data={at}/missing"),
+        format!("keys.root={at}/missing"),
+        format!("keys.root={}/keys/root.key", other.path().display()),
+    ] {
+        ensure!(run(&["check"], &settings)?.0 == Some(78), "{settings}");
+    }
     Ok(())
 }

@@ -4,6 +4,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::Arc;
 
+use bascule_backups::Cause;
 use bascule_backups::bucket::{Bucket, Login};
 use bascule_backups::location::Location;
 use bascule_backups::probe::probe;
@@ -67,23 +68,37 @@ fn trusting_only(path: &Path, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, 
     outbound(Roots::Only(&bundle), clock).map_err(|source| Error::BackupTrust { path: path.to_owned(), source })
 }
 
+/// Why no backup can be saved at a location.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Unusable {
+    /// What happened.
+    pub why: String,
+    /// Whether the location only does not answer, so that the settings may be right.
+    pub is_outage: bool,
+}
+
 /// Writes, reads, lists and deletes a small file at the location. Returns a warning if that leaves a doubt.
 ///
 /// # Errors
 /// Says why no backup can be saved there.
-pub fn test(location: &Location, settings: &Settings) -> Result<Option<String>, String> {
-    let runtime = system::runtime("bascule-location", Some(1)).map_err(|error| error.to_string())?;
+pub fn test(location: &Location, settings: &Settings) -> Result<Option<String>, Unusable> {
+    let unusable = |why: String, is_outage| Unusable {
+        why: format!("no backup can be saved in `{location}` (`backup.location`): {why}"),
+        is_outage,
+    };
+    let runtime = system::runtime("bascule-location", Some(1)).map_err(|error| unusable(error.to_string(), false))?;
     let spawn = Arc::new(TaskSpawner::on(runtime.handle(), &TaskMonitor::default(), LeaderTaskLifetime::Terms));
     let probed = runtime.block_on(async {
-        let store = open(location, settings, &(Arc::new(System) as _), spawn).map_err(|error| error.chain())?;
-        let unique = KeyId::generate(&System).map_err(|error| error.to_string())?;
-        Box::pin(probe(&store, &unique.to_string())).await.map_err(|error| error.text)
+        let store = open(location, settings, &(Arc::new(System) as _), spawn);
+        let store = store.map_err(|error| unusable(error.chain(), false))?;
+        let unique = KeyId::generate(&System).map_err(|error| unusable(error.to_string(), false))?;
+        let probed = Box::pin(probe(&store, &unique.to_string())).await;
+        probed.map_err(|error| unusable(error.text, error.cause == Cause::Outage))
     });
     // A folder that hangs has kept its thread.
     runtime.shutdown_background();
-    let refusal = probed.map_err(|why| format!("no backup can be saved in `{location}` (`backup.location`): {why}"))?;
     let refusal =
-        refusal.map(|why| format!("`{location}` refuses deletions, so old backups stay until it allows them: {why}"));
+        probed?.map(|why| format!("`{location}` refuses deletions, so old backups stay until it allows them: {why}"));
     Ok(refusal.or_else(|| tested_as_another_user(settings)))
 }
 

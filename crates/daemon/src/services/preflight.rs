@@ -6,12 +6,16 @@
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, TcpListener};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use rustix::fs::{Access, access};
+use rustix::fs::{Access, access, statfs};
+use rustix::io::Errno;
 
 use bascule_egress::{Egress, Outbound};
+use bascule_keyring::error::Error as KeyError;
+use bascule_keyring::node_keys::NodeKeys;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::seal::Seal;
 use bascule_model::ambient::Spawn;
@@ -28,7 +32,14 @@ use crate::services::admin_access::AdminAccess;
 use crate::services::{backup_location, bootstrap, lent_credentials};
 use crate::trust::key_providers::KeyProviders;
 use crate::trust::sandbox::plan;
-use crate::trust::{listener_certificates, outbound_proxy, seal};
+use crate::trust::{listener_certificates, node_settings, outbound_proxy, seal};
+
+/// systemd creates this folder before it starts the node.
+const SYSTEMD_LOGS: &str = "/var/log/bascule";
+/// The secrets in this folder exist only while systemd runs the node.
+const SYSTEMD_CREDENTIALS: &str = "/run/credentials/basculed.service";
+/// proc and sysfs, as statfs(2) lists them. Not even root can create a file there.
+const KERNEL_FILE_SYSTEMS: [u64; 2] = [0x9FA0, 0x6265_6572];
 
 /// Returns the problems with the node's ways out, its listeners, and the folders that it writes to.
 #[must_use]
@@ -64,9 +75,12 @@ pub fn node_problems(settings: &Settings) -> Vec<String> {
     let mut results = Vec::new();
     if let Ok(identity) = data_dir::identity(&settings.node.data) {
         results.push(bootstrap::check_identity(settings, &identity));
-        results.push(root_key(settings));
-        results.push(can_write(&settings.audit.dir));
+        results.push(root_key(settings, identity.cluster));
+        results.push(can_write(&settings.audit.dir, &settings.node.data));
         results.push(provided_certificate(settings));
+    } else if settings.node.data.read_dir().into_iter().flatten().next().is_none() {
+        // A start restores a lost identity from its copy, so only an empty folder is sure to stop it.
+        results.push(node_settings::check_data_present(settings));
     }
     let mut problems = describe(results);
     if settings.sandbox.mode == SandboxMode::Strict {
@@ -75,6 +89,12 @@ pub fn node_problems(settings: &Settings) -> Vec<String> {
         problems.extend(missing.map(|why| format!("`sandbox.mode` is `strict`, but {why}")));
     }
     problems
+}
+
+/// Whether a problem is about a secret that is missing only because systemd is not running the node.
+#[must_use]
+pub fn awaits_systemd(problem: &str) -> bool {
+    problem.contains(&format!("`{SYSTEMD_CREDENTIALS}/")) && !Path::new(SYSTEMD_CREDENTIALS).exists()
 }
 
 fn env() -> Env {
@@ -119,12 +139,16 @@ fn provided_certificate(settings: &Settings) -> Result<(), Error> {
 }
 
 /// A sealed key is left to the check of the seal.
-fn root_key(settings: &Settings) -> Result<(), Error> {
+fn root_key(settings: &Settings, cluster: ClusterId) -> Result<(), Error> {
     if seal::files::scan(settings)?.iter().any(|it| it.path == settings.root_key && it.header.is_some()) {
         return Ok(());
     }
-    RootKeys::load(&settings.root_key, &settings.node.data, &Seal::default(), Arc::new(System))?;
-    Ok(())
+    let root = RootKeys::load(&settings.root_key, &settings.node.data, &Seal::default(), Arc::new(System))?;
+    match NodeKeys::load(&settings.node.data, cluster, &root) {
+        Err(error @ KeyError::OtherProviderKey { .. }) => Err(error.into()),
+        // A start restores a damaged file from its copy.
+        _ => Ok(()),
+    }
 }
 
 /// A port that is in use is no problem here, because the node may be running.
@@ -162,7 +186,9 @@ fn listeners(listen: &ListenConfig) -> Result<(), Error> {
 fn log_folder(folder: &Path, data: &Path) -> Result<(), Error> {
     match inside(folder, data) {
         Some(data) => Err(Error::LogFolderInside { folder: folder.to_owned(), data }),
-        None => can_write(folder),
+        // A node starts with a folder to which it cannot write, and `doctor` has a row for that.
+        None if folder.is_dir() => Ok(()),
+        None => can_write(folder, data),
     }
 }
 
@@ -176,10 +202,7 @@ fn log_file(path: &Path, data: &Path) -> Result<(), Error> {
             return Err(Error::LogFileRefused { path: path.to_owned(), why });
         }
     }
-    if path.exists() {
-        return access(path, Access::WRITE_OK).map_err(|error| file("written", path)(error.into()));
-    }
-    can_write(path)
+    if path.exists() { has_write_access(path, data) } else { can_write(path, data) }
 }
 
 /// The path itself, or the folder in which it would be created.
@@ -193,12 +216,31 @@ fn inside(path: &Path, data: &Path) -> Option<PathBuf> {
     data.canonicalize().ok().filter(|data| real.starts_with(data))
 }
 
-/// Fails if a file is in the folder's way.
+/// Fails if the folder is none, and nobody could create it.
 fn is_folder(folder: &Path) -> Result<(), Error> {
-    if nearest(folder).is_dir() { Ok(()) } else { Err(file("created", folder)(ErrorKind::NotADirectory.into())) }
+    let at = nearest(folder);
+    // The magic number has 32 bits, although the field's type varies by platform.
+    let is_kernels = statfs(at).is_ok_and(|seen| KERNEL_FILE_SYSTEMS.contains(&((seen.f_type as u64) & 0xFFFF_FFFF)));
+    match (at.is_dir(), is_kernels) {
+        (true, false) => Ok(()),
+        (true, true) => Err(file("created", folder)(ErrorKind::ReadOnlyFilesystem.into())),
+        (false, _) => Err(file("created", folder)(ErrorKind::NotADirectory.into())),
+    }
 }
 
-fn can_write(folder: &Path) -> Result<(), Error> {
+fn can_write(folder: &Path, data: &Path) -> Result<(), Error> {
     is_folder(folder)?;
-    access(nearest(folder), Access::WRITE_OK).map_err(|error| file("written", folder)(error.into()))
+    if folder.starts_with(SYSTEMD_LOGS) && !Path::new(SYSTEMD_LOGS).exists() {
+        return Ok(());
+    }
+    has_write_access(folder, data)
+}
+
+fn has_write_access(path: &Path, data: &Path) -> Result<(), Error> {
+    let is_daemons_user = data.metadata().is_ok_and(|facts| facts.uid() == rustix::process::geteuid().as_raw());
+    match access(nearest(path), Access::WRITE_OK) {
+        // The rights of another user say nothing about the node.
+        Err(Errno::ACCESS) if !is_daemons_user => Ok(()),
+        other => other.map_err(|error| file("written", path)(error.into())),
+    }
 }
