@@ -115,7 +115,8 @@ impl Store {
             let thread = Arc::clone(&self.threads).acquire_owned().await;
             blocking(&*self.spawn, move || (work(&path, &name), thread).0).await
         };
-        let hung = || Error::outage(format!("`{}` has not responded for {} s", root.display(), REQUEST_LIMIT_MS / 1_000));
+        let hung =
+            || Error::outage(format!("`{}` has not responded for {} s", root.display(), REQUEST_LIMIT_MS / 1_000));
         tokio::time::timeout(Duration::from_millis(REQUEST_LIMIT_MS), run).await.unwrap_or_else(|_| Err(hung()))
     }
 }

@@ -65,7 +65,11 @@ fn node(settings: &Settings, config_file: Option<&Path>, env: &Env) -> NodeReadi
         scrubs: settings.scrub.bytes_per_second > 0,
         seal: seal.clone(),
         recovery_key_id: settings.recovery_key.map(|key| key.id()),
-        backup_location: settings.backup.location.as_ref().map(|it| backup_location::test(it, settings).map_err(|it| it.why)),
+        backup_location: settings
+            .backup
+            .location
+            .as_ref()
+            .map(|it| backup_location::test(it, settings).map_err(|it| it.why)),
         root_key,
         trust: trust::read(settings, env),
         peers: peers::read(settings, env),

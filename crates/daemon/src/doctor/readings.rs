@@ -215,6 +215,8 @@ pub struct PathAccess {
     pub is_folder: bool,
     /// Whether it is mounted read-only.
     pub is_read_only: bool,
+    /// Whether it is the top of a volume in a Kubernetes pod.
+    pub is_pod_volume: bool,
     /// Its owner, if that is another user.
     pub other_owner: Option<u32>,
     /// The other users and groups that it names, with their rights as in a mode's last digit.

@@ -128,7 +128,16 @@ fn node() -> NodeReadings {
 
 fn path(used: PathUse, mode: u32) -> PathAccess {
     let (path, shared_with) = ("/etc/bascule/a".into(), Vec::new());
-    PathAccess { path, used, mode, is_folder: false, is_read_only: false, other_owner: None, shared_with }
+    PathAccess {
+        path,
+        used,
+        mode,
+        is_folder: false,
+        is_read_only: false,
+        is_pod_volume: false,
+        other_owner: None,
+        shared_with,
+    }
 }
 
 fn list(is_own: bool, from_hours: i64, to_hours: i64) -> Vec<ListFile> {
@@ -343,6 +352,9 @@ fn folder_key_and_port_problems_are_reported() {
         }),
         (Check::LogFolder, Well, "no folder is set", |_| {}),
         (Check::LogFolder, Well, "created at startup", |node| node.log_folder = log(false, Ok(None))),
+        (Check::DataFolder, Well, "belongs to cluster", |node| {
+            node.folder.access = Ok(FileAccess { mode: 0o2700, owner: 990, group: 1 })
+        }),
         (Check::LogFolder, Well, "exists", |node| node.log_folder = log(false, Ok(Some((0o750, 990))))),
         (Check::LogFolder, Warn, "belongs to user 0", |node| node.log_folder = log(false, Ok(Some((0o755, 0))))),
         (Check::LogFolder, Fail, "inside the data folder", |node| node.log_folder = log(true, Ok(None))),

@@ -38,8 +38,12 @@ fn problem(access: &PathAccess) -> Option<CheckResult> {
     let result = |status, seen, advice| Some(CheckResult { check: CHECK, status, seen, advice });
     if mode & forbidden != 0 {
         let (verb, letter) = describe(mode);
-        let status = if mode & forbidden & WRITE != 0 { CheckStatus::Fail } else { CheckStatus::Warn };
         let seen = format!("all users can {verb} `{path}`, which has mode {mode:04o}");
+        if access.is_pod_volume {
+            // Many storage drivers choose this mode, and the pod cannot change it.
+            return result(CheckStatus::Warn, seen, format!("make sure that only Bascule's containers mount {path}"));
+        }
+        let status = if mode & forbidden & WRITE != 0 { CheckStatus::Fail } else { CheckStatus::Warn };
         return result(status, seen, format!("chmod o-{letter} {path}"));
     }
     if let Some((who, rights)) = access.shared_with.iter().find(|(_, rights)| rights & forbidden != 0) {
@@ -59,7 +63,16 @@ mod tests {
 
     fn folder(used: PathUse, mode: u32) -> PathAccess {
         let (path, shared_with) = ("/a".into(), Vec::new());
-        PathAccess { path, used, mode, is_folder: true, is_read_only: false, other_owner: None, shared_with }
+        PathAccess {
+            path,
+            used,
+            mode,
+            is_folder: true,
+            is_read_only: false,
+            is_pod_volume: false,
+            other_owner: None,
+            shared_with,
+        }
     }
 
     #[test]
@@ -71,6 +84,7 @@ mod tests {
             (PathAccess { is_read_only: true, ..folder(Trusted, 0o777) }, CheckStatus::Ok, "closed"),
             (shared(Trusted, READ), CheckStatus::Ok, "closed"),
             (folder(Passed, 0o777), Fail, "all users can change"),
+            (PathAccess { is_pod_volume: true, ..folder(Passed, 0o2777) }, Warn, "all users can change"),
             (folder(Trusted, 0o1777), Fail, "all users can change"),
             (folder(Private, 0o755), Warn, "all users can read"),
             (PathAccess { is_read_only: true, ..folder(Private, 0o777) }, Warn, "all users can read"),

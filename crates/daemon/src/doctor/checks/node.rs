@@ -11,8 +11,8 @@ use crate::doctor::readings::{
 
 /// The bit that lets a file's group read it.
 const GROUP_READ: u32 = 0o040;
-/// The recommended mode of the data folder.
-const FOLDER_MODE: u32 = 0o700;
+/// The bits that let other users in. The setgid bit, which a folder inherits from a volume with `fsGroup`, does not.
+const OTHER_USERS: u32 = 0o077;
 
 /// Runs all node checks.
 pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
@@ -58,7 +58,7 @@ fn folder(folder: &DataDirReadings) -> CheckResult {
             };
             let seen = format!("`{path}` belongs to cluster {cluster}; {user}");
             match &folder.access {
-                Ok(access) if access.mode & !FOLDER_MODE != 0 => {
+                Ok(access) if access.mode & OTHER_USERS != 0 => {
                     let seen = format!("{seen}; its mode is {:04o}", access.mode);
                     CheckResult::warn(CHECK, seen, format!("chmod 0700 {path}"))
                 }

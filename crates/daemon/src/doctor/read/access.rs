@@ -79,11 +79,13 @@ fn inspect(path: PathBuf, used: PathUse, facts: &Metadata, insiders: &Insiders) 
     let mut acl = [0_u8; ACL_LIMIT_BYTES];
     let length = getxattr(&path, "system.posix_acl_access", &mut acl[..]).unwrap_or(0);
     let grants = users::grants(mode, facts.gid(), &acl[..length]).into_iter();
+    let is_mounted = path.parent().and_then(|above| above.metadata().ok()).is_some_and(|it| it.dev() != facts.dev());
     PathAccess {
         used,
         mode,
         is_folder: facts.is_dir(),
         is_read_only: statvfs(&path).is_ok_and(|seen| seen.f_flag.contains(StatVfsMountFlags::RDONLY)),
+        is_pod_volume: facts.is_dir() && is_mounted && std::env::var_os("KUBERNETES_SERVICE_HOST").is_some(),
         other_owner: Some(facts.uid()).filter(|owner| !insiders.has_user(*owner)),
         shared_with: grants.filter_map(|(grantee, rights)| Some((insiders.outsider(grantee)?, rights))).collect(),
         path,

@@ -55,6 +55,8 @@ fn named(settings: &Settings) -> Vec<(PathBuf, Content)> {
     add(Secret, Some(&settings.node.data.join(node_keys::FILE_NAME)));
     add(Data, Some(&settings.audit.dir).filter(|dir| !dir.starts_with(&settings.node.data)));
     add(Secret, Some(&settings.root_key));
+    // The node writes new key files there, so not even a folder like /tmp will do.
+    add(Other, settings.root_key.parent().map(Path::to_owned).filter(|it| !it.as_os_str().is_empty()).as_ref());
     add(Other, Some(&settings.key_folder));
     add(Other, settings.key_providers.as_ref());
     settings.sealing.files().for_each(|path| add(Secret, Some(path)));

@@ -125,6 +125,7 @@ fn no_path_and_no_folder_above_it_can_be_opened_unnoticed() {
             files.expect(Check::FileAccess, path, if path.is_dir() { 0o707 } else { 0o602 }, CheckStatus::Fail);
         }
     }
+    files.expect(Check::FileAccess, &files.home.join("keys.root"), 0o1777, CheckStatus::Fail);
 }
 
 #[test]
