@@ -13,6 +13,7 @@ mod compression;
 pub mod context;
 pub mod data_keys;
 pub mod encryptor;
+pub mod erase;
 pub mod error;
 pub mod frame;
 pub mod key_store;

@@ -145,23 +145,28 @@ impl RootKeys {
             return Err(Error::TooManyRootKeys { limit_keys: ROOT_KEYS_LIMIT_KEYS });
         }
         self.0.write().all.push(key);
-        local::replace_file(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)?;
+        self.replace(path, seal)?;
         Ok(self)
     }
 
     /// Removes the keys that `keys` does not require from the file that these keys were loaded from. Writes nothing if
-    /// the file has no others.
+    /// the file has no others. Returns `false` if the file's old content could not be overwritten.
     ///
     /// # Errors
     /// Fails if the file lacks a required key or cannot be replaced. It is never left partly written.
-    pub fn keep_required(self, keys: &NodeKeys, path: &Path, seal: &Seal) -> Result<(), Error> {
+    pub fn keep_required(self, keys: &NodeKeys, path: &Path, seal: &Seal) -> Result<bool, Error> {
         keys.check_root_keys(&self)?;
         let (required, count) = (keys.root_ids(), self.ids().len());
         self.0.write().all.retain(|key| required.contains(&key.id));
         if self.ids().len() == count {
-            return Ok(());
+            return Ok(true);
         }
-        local::replace_file(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)
+        self.replace(path, seal)
+    }
+
+    /// Every earlier version of the file holds keys that may be destroyed later, so none is left on the disk.
+    fn replace(&self, path: &Path, seal: &Seal) -> Result<bool, Error> {
+        local::replace_and_erase(&local::canonical(path)?, &seal.encode(&self.text()).map_err(io_at(path))?)
     }
 
     /// Returns the public ids of all keys, oldest first, as hex.

@@ -137,6 +137,22 @@ fn a_node_starts_and_reads_its_rows_at_each_step_of_destroying_root_keys() {
 }
 
 #[test]
+fn no_earlier_version_of_the_root_key_file_stays_on_the_disk() {
+    let files = KeyFilesOnDisk::new();
+    let (live, open) = (files.start(), || std::fs::File::open(files.path()).unwrap());
+    let first = open();
+    files.distribute(&live, 2);
+    files.change(&live, NodeKeys::activate_newest);
+    files.change(&live, NodeKeys::release_earlier_roots);
+    let (second, (root, keys)) = (open(), files.load());
+    assert!(root.keep_required(&keys, &files.path(), &Seal::default()).unwrap());
+    for old in [first, second] {
+        let left = std::io::read_to_string(old).unwrap();
+        assert!(!left.is_empty() && left.bytes().all(|byte| byte == 0));
+    }
+}
+
+#[test]
 fn root_key_files_from_editors_are_read_and_damaged_ones_are_refused() {
     let files = KeyFilesOnDisk::new();
     let [one, two] = [1, 2].map(|byte| String::from_utf8(files.root(byte).text().to_vec()).unwrap());

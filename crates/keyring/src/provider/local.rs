@@ -15,6 +15,7 @@ use bascule_model::file_mode::is_open_to_all;
 use zeroize::Zeroizing;
 
 use crate::cipher::{self, COMMITMENT_BYTES, Subkey, TAG_BYTES};
+use crate::erase::erasing;
 use crate::error::{DecryptError, Error};
 use crate::provider::{KeyContext, KeyProvider, WrappedKey};
 use crate::seal::Seal;
@@ -172,17 +173,28 @@ pub(crate) fn wrapping_id(wrapped: &WrappedKey) -> Option<RootKeyId> {
 
 /// Replaces a file atomically with one of mode 0600.
 pub(crate) fn replace_file(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    fs::rename(stage(path, bytes)?, path).map_err(io_at(path))?;
+    sync_folder(parent(path))
+}
+
+/// Like [`replace_file`], and then overwrites the old content. Returns whether it could do that.
+pub(crate) fn replace_and_erase(path: &Path, bytes: &[u8]) -> Result<bool, Error> {
+    let next = stage(path, bytes)?;
+    let commit = || fs::rename(&next, path).and_then(|()| File::open(parent(path))?.sync_all());
+    erasing(path, commit).map_err(io_at(path))
+}
+
+/// Writes the file that is to replace `path`.
+fn stage(path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
     let mut next = path.as_os_str().to_owned();
     next.push(".next");
     let next = PathBuf::from(next);
     // Remove any temporary file left by a crash; it was never in use.
-    match fs::remove_file(&next) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(io_at(&next)(error)),
-        _ => {}
+    if next.is_file() {
+        erasing(&next, || fs::remove_file(&next)).map_err(io_at(&next))?;
     }
     write_new(&next, bytes).map_err(io_at(&next))?;
-    fs::rename(&next, path).map_err(io_at(path))?;
-    sync_folder(parent(path))
+    Ok(next)
 }
 
 /// Returns a file's directory, or `.` for a bare file name.

@@ -1,6 +1,6 @@
 //! Changes this node's key files and certificates, and puts their content to use. All calls block.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bascule_api::admin::v1::ClusterAuthority;
@@ -31,7 +31,7 @@ use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
 use crate::trust::certificates::{self, AUTHORITY, CertIssuer};
 use crate::trust::renewal::RenewalService;
-use crate::trust::seal::files::NEW_ROOT_KEY;
+use crate::trust::seal::files::{self as key_files, NEW_ROOT_KEY};
 use crate::trust::{key_providers, peer_setup};
 
 /// The files that a rotation changes, and the services that use them.
@@ -140,7 +140,7 @@ impl RotatedFiles {
             ));
         }
         if copy.exists() {
-            std::fs::remove_file(&copy).map_err(|error| format!("cannot remove `{}`: {error}", copy.display()))?;
+            erase(&copy)?;
         }
         self.try_change_keys(|keys| Ok(keys.add_generation(self.cluster, &new, wrapped)?))
             .map_err(|error| error.chain())
@@ -154,13 +154,18 @@ impl RotatedFiles {
             let _lock = self.renewal.lock_files();
             let root = self.load_root()?;
             let keys = NodeKeys::load(&self.data, self.cluster, &root)?;
-            Ok(root.keep_required(&keys, &self.root_key, &self.seal)?)
+            key_files::warn_unless_overwritten(&self.root_key, root.keep_required(&keys, &self.root_key, &self.seal)?);
+            Ok(())
         };
         shrink().map_err(|error| {
             let by_hand = format!(", or delete all its lines but the one that ends with `{}`", self.keys.root.id());
             let by_hand = if self.seal.is_plain() { by_hand.as_str() } else { "" };
             format!("{}; make the folder of `keys.root` writable{by_hand}", error.chain())
         })?;
+        // An abandoned rotation may have left its key for the operator.
+        for copy in key_files::in_folder(&self.key_folder, |name| name.starts_with(NEW_ROOT_KEY)).unwrap_or_default() {
+            erase(&copy)?;
+        }
         self.change_keys(|_| ())
     }
 
@@ -257,4 +262,8 @@ impl RotatedFiles {
     fn load_root(&self) -> Result<RootKeys, Error> {
         Ok(RootKeys::load(&self.root_key, &self.data, &self.seal, Arc::clone(&self.env.entropy))?)
     }
+}
+
+fn erase(copy: &Path) -> Result<(), String> {
+    key_files::erase(copy).map_err(|error| format!("cannot remove `{}`: {error}", copy.display()))
 }

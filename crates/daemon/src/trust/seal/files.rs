@@ -3,11 +3,11 @@
 //! The seal changes at a start, not by a call. The configuration then always says what the next start needs.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
-use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use bascule_keyring::erase::erasing;
 use bascule_keyring::key_store::SecretBytes;
 use bascule_keyring::seal::{Seal, SealHeader};
 use bascule_providers::folder;
@@ -55,7 +55,7 @@ pub fn scan(settings: &Settings) -> Result<Vec<KeyFile>, Error> {
     };
     let mut paths = vec![settings.root_key.clone()];
     paths.extend([AUTHORITY_KEY, NODE_KEY, SERVER_KEY].map(|name| settings.tls.folder.join(name)));
-    match in_key_folder(settings, |name| name.ends_with(".key")) {
+    match in_folder(&settings.key_folder, |name| name.ends_with(".key")) {
         Err(error) if can_skip(&error) => {}
         listed => paths.extend(listed.map_err(file("read", &settings.key_folder))?.into_iter().filter(is_managed)),
     }
@@ -72,6 +72,7 @@ pub fn scan(settings: &Settings) -> Result<Vec<KeyFile>, Error> {
 }
 
 /// Gives every file the seal that `seal` writes. Each is replaced atomically, and a later call continues after a crash.
+/// Leaves the files that differ only in their wrapping to [`rewrap`].
 ///
 /// # Errors
 /// Fails if a file cannot be read or replaced.
@@ -80,9 +81,9 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
         why: format!("cannot change the seal of `{}`: {error}. Its folder must be writable", path.display()),
     };
     for path in leftovers(settings, files) {
-        erasing(&path, || fs::remove_file(&path)).map_err(|error| failed(&path, error))?;
+        erase(&path).map_err(|error| failed(&path, error))?;
     }
-    let outdated: Vec<_> = files.iter().filter(|file| file.header != seal.header()).collect();
+    let outdated: Vec<_> = files.iter().filter(|file| file.header != seal.header() && !file.has_other_wrapping(seal)).collect();
     for KeyFile { path, .. } in &outdated {
         replace(path, seal).map_err(|error| failed(path, error))?;
     }
@@ -100,18 +101,14 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
 
 /// Rewrites the files that have the key of `seal` in another wrapping. The caller keeps other writers away.
 ///
-/// The old content is not overwritten: it is sealed, and another thread may be reading it.
-///
 /// # Errors
-/// Names the first file that cannot be replaced. A later call continues.
+/// Names the first file that cannot be replaced. The others are still tried, because one of them is enough for a start.
 pub fn rewrap(files: &[KeyFile], seal: &Seal) -> Result<(), String> {
+    let mut result = Ok(());
     for KeyFile { path, .. } in files.iter().filter(|file| file.has_other_wrapping(seal)) {
-        let replaced = path.canonicalize().and_then(|path| {
-            data_dir::replace(&path, &staging_path(&path), &seal.encode(&seal.decode(&read(&path)?)?)?)
-        });
-        replaced.map_err(|error| format!("cannot replace `{}`: {error}", path.display()))?;
+        result = result.and(replace(path, seal).map_err(|error| format!("cannot replace `{}`: {error}", path.display())));
     }
-    Ok(())
+    result
 }
 
 /// Checks the files that [`scan`] may have left out, but that a start needs.
@@ -149,15 +146,19 @@ pub fn check_writable<'a>(files: impl IntoIterator<Item = &'a KeyFile>) -> Resul
 /// The temporary files that a crash may have left. Nothing reads them, but they may hold a key in plain.
 fn leftovers(settings: &Settings, files: &[KeyFile]) -> Vec<PathBuf> {
     let is_temporary = |name: &str| name.ends_with(".partial") || name.starts_with(NEW_ROOT_KEY);
-    let mut paths = in_key_folder(settings, is_temporary).unwrap_or_default();
+    let mut paths = in_folder(&settings.key_folder, is_temporary).unwrap_or_default();
     paths.extend(files.iter().flat_map(|file| file.path.canonicalize()).map(|path| staging_path(&path)));
     paths.push(staging_path(&settings.tls.folder.join(OPERATOR_KEY)));
     paths.retain(|path| path.is_file());
     paths
 }
 
-fn in_key_folder(settings: &Settings, is_wanted: fn(&str) -> bool) -> io::Result<Vec<PathBuf>> {
-    let mut entries = settings.key_folder.read_dir()?.collect::<io::Result<Vec<_>>>()?;
+/// Lists the files whose names are wanted.
+///
+/// # Errors
+/// Fails if the folder cannot be read.
+pub fn in_folder(folder: &Path, is_wanted: fn(&str) -> bool) -> io::Result<Vec<PathBuf>> {
+    let mut entries = folder.read_dir()?.collect::<io::Result<Vec<_>>>()?;
     entries.retain(|entry| entry.file_name().to_str().is_some_and(is_wanted));
     Ok(entries.iter().map(fs::DirEntry::path).collect())
 }
@@ -165,22 +166,29 @@ fn in_key_folder(settings: &Settings, is_wanted: fn(&str) -> bool) -> io::Result
 fn replace(path: &Path, seal: &Seal) -> io::Result<()> {
     // Replacing a link would leave the plain file behind it.
     let path = path.canonicalize()?;
-    let stored = seal.encode(&seal.decode(&read(&path)?)?)?;
-    erasing(&path, || data_dir::replace(&path, &staging_path(&path), &stored))
+    let next = staging_path(&path);
+    data_dir::stage(&next, &seal.encode(&seal.decode(&read(&path)?)?)?)?;
+    warn_unless_overwritten(&path, erasing(&path, || data_dir::commit_staged(&next, &path))?);
+    Ok(())
 }
 
-/// Runs `unlink`, and then overwrites what the file held, unless it has another name.
-fn erasing(path: &Path, unlink: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
-    let open = || OpenOptions::new().write(true).open(path);
-    let old = open().or_else(|_| fs::set_permissions(path, Permissions::from_mode(0o600)).and_then(|()| open()));
-    unlink()?;
-    let Some(mut old) = old.ok().filter(|old| old.metadata().is_ok_and(|facts| facts.nlink() == 0)) else {
-        let path = path.display();
-        tracing::warn!(%path, "the old content of a key file was not overwritten: it has a hard link or another owner");
-        return Ok(());
-    };
-    io::copy(&mut io::repeat(0).take(old.metadata()?.len()), &mut old)?;
-    old.sync_all()
+/// Removes a key file, and overwrites what it held.
+///
+/// # Errors
+/// Fails if it cannot be removed.
+pub fn erase(path: &Path) -> io::Result<()> {
+    warn_unless_overwritten(path, erasing(path, || fs::remove_file(path))?);
+    Ok(())
+}
+
+/// Logs that old keys may remain on the disk.
+pub fn warn_unless_overwritten(path: &Path, is_overwritten: bool) {
+    if !is_overwritten {
+        tracing::warn!(
+            path = %path.display(),
+            "the old content of a key file was not overwritten: it has a hard link or another owner, or the disk failed"
+        );
+    }
 }
 
 fn read(path: &Path) -> io::Result<SecretBytes> {
