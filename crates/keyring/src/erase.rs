@@ -33,7 +33,8 @@ mod tests {
 
     #[test]
     fn only_a_file_that_has_lost_its_last_name_is_overwritten() {
-        for (has_link, is_removed, expected) in [(false, true, b"\0\0\0"), (true, true, b"key"), (false, false, b"key")] {
+        for (has_link, is_removed, expected) in [(false, true, b"\0\0\0"), (true, true, b"key"), (false, false, b"key")]
+        {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("a.key");
             fs::write(&path, "key").unwrap();

@@ -10,12 +10,20 @@ use serde_json::json;
 
 use super::node::{Node, await_check, read_canary, store_canary};
 use crate::providers::peers::{Kind, NAME, Peer};
+use crate::providers::setup::cli;
 
 fn start(node: &Node, seal: &str) -> Outcome<Daemon> {
     node.configure(seal)?;
     node.basculed("init --config node.toml")?;
     node.issue_operator()?;
     node.start()
+}
+
+/// Returns the paths in Vault that rotate and configure the key of the node's seal.
+fn paths_of_key(node: &Node) -> Outcome<(String, String)> {
+    let finding = node.doctor("seal")?;
+    let key = finding.split('`').find(|word| word.starts_with("bascule-seal-")).context("no key")?;
+    Ok((format!("transit/keys/{key}/rotate"), format!("transit/keys/{key}/config")))
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -43,9 +51,7 @@ async fn old_versions_in_vault_can_be_retired_and_a_lost_login_is_reported() -> 
     node.keys += &format!("providers = '{}'", peer.path("providers.toml"));
     let mut daemon = start(&node, &format!("provider = '{NAME}'"))?;
     store_canary(&daemon).await?;
-    let finding = node.doctor("seal")?;
-    let key = finding.split('`').find(|word| word.starts_with("bascule-seal-")).context("no key")?;
-    let (rotate, config) = (format!("transit/keys/{key}/rotate"), format!("transit/keys/{key}/config"));
+    let (rotate, config) = paths_of_key(&node)?;
 
     // A start rewraps before the node is ready.
     daemon.terminate()?;
@@ -74,5 +80,39 @@ async fn old_versions_in_vault_can_be_retired_and_a_lost_login_is_reported() -> 
     peer.vault("auth/approle/role/node/secret-id/destroy", json!({ "secret_id": secret })).await?;
     await_check(&daemon, Some("rejects the login")).await?;
     ensure!(!daemon.log_tail().contains(&secret));
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_starts_after_a_partial_rewrap_even_without_the_old_version() -> Outcome {
+    let Some(peer) = Peer::start(Kind::Vault, "seal::watch").await? else { return Ok(()) };
+    let mut node = Node::new()?;
+    node.keys += &format!("providers = '{}'", peer.path("providers.toml"));
+    let mut daemon = start(&node, &format!("provider = '{NAME}'"))?;
+    store_canary(&daemon).await?;
+    let (rotate, config) = paths_of_key(&node)?;
+    let await_problem = async |daemon: &Daemon, is_expected: bool| {
+        daemon.reload()?;
+        let is_shown = async || {
+            let status = cli(daemon, "cluster status")?;
+            let has_problem = status["Wrong"].to_string().contains("cannot rewrap its seal");
+            Ok((status["Seals"][0]["CheckTime"].is_string() && has_problem == is_expected).then_some(()))
+        };
+        until("the status shows the result of the rewrap", WAIT_TIMEOUT, is_shown).await
+    };
+    for (version, file) in [(2, "node/keys/root.key"), (3, "node/pki/authority.key")] {
+        // A folder in the place of the temporary file keeps even root from replacing the file.
+        let obstacle = node.at(&format!("{file}.next"));
+        fs::create_dir(&obstacle)?;
+        peer.vault(&rotate, json!({})).await?;
+        await_problem(&daemon, true).await?;
+        daemon.kill9()?;
+        peer.vault(&config, json!({ "min_decryption_version": version })).await?;
+        daemon = node.start()?;
+        read_canary(&daemon)?;
+        await_problem(&daemon, true).await?;
+        fs::remove_dir(obstacle)?;
+        await_problem(&daemon, false).await?;
+    }
     daemon.end()
 }

@@ -102,8 +102,14 @@ pub async fn open_at_start(settings: &Settings, spawn: Arc<dyn Spawn>, waiting: 
     loop {
         match opener.attempt(&files, Writes::Configured).await {
             Ok(seal) => {
+                let is_newest = use_newest_version(&mut opener.sealer, &seal).await;
                 opener.sealer.log_out().await;
-                return files::rewrite(settings, &files, &seal).map(|()| seal);
+                files::rewrite(settings, &files, &seal)?;
+                // The files are open, so this must not stop the start. The running node tries again, and reports it.
+                if let Err(why) = is_newest.and_then(|()| files::rewrap(&files, &seal)) {
+                    tracing::warn!("cannot rewrap the key files: {why} (docs/troubleshooting.md#seal-fails)");
+                }
+                return Ok(seal);
             }
             Err(SealError::Final(why)) => return Err(Error::Seal { why }),
             Err(SealError::Provider(why)) if why == logged => {}
@@ -166,18 +172,46 @@ fn sealed(files: &[KeyFile]) -> impl Iterator<Item = (&KeyFile, &SealHeader)> {
     files.iter().filter_map(|file| Some((file, file.header.as_ref()?)))
 }
 
-/// Unwraps each distinct header of the files.
+/// Unwraps each distinct key of the files, in their order.
 async fn open_keys(sealer: &mut Sealer, files: &[KeyFile]) -> Result<Vec<Arc<SealKey>>, SealError> {
     let mut keys: Vec<Arc<SealKey>> = Vec::new();
     for (file, header) in sealed(files) {
-        if keys.iter().all(|key| key.header != *header) {
-            keys.push(Arc::new(sealer.open(header.clone()).await.map_err(|error| match error {
+        if keys.iter().all(|key| key.header.id != header.id) {
+            keys.push(Arc::new(open_any_wrapping(sealer, header, files).await.map_err(|error| match error {
                 SealError::Final(why) => SealError::Final(cannot_open(file, header, &why)),
                 SealError::Provider(why) => SealError::Provider(format!("{why} (to open `{}`)", file.path.display())),
             })?));
         }
     }
     Ok(keys)
+}
+
+/// A rewrap that broke off leaves one key under several versions of the provider's key, and the older ones may be
+/// retired. Any of them opens all those files.
+async fn open_any_wrapping(sealer: &mut Sealer, header: &SealHeader, files: &[KeyFile]) -> Result<SealKey, SealError> {
+    let (mut opened, mut tried) = (sealer.open(header.clone()).await, vec![header]);
+    for (_, other) in sealed(files) {
+        if opened.is_err() && other.id == header.id && !tried.contains(&other) {
+            tried.push(other);
+            opened = sealer.open(other.clone()).await.or(opened);
+        }
+    }
+    opened
+}
+
+/// Makes `seal` write its key as the newest version of the provider's key wraps it.
+async fn use_newest_version(sealer: &mut Sealer, seal: &Seal) -> Result<(), String> {
+    if let Some(key) = seal.active()
+        && let Some(newer) = sealer.rewrap(&key).await.map_err(reason)?
+    {
+        seal.set_wrapping(newer);
+    }
+    Ok(())
+}
+
+fn reason(error: SealError) -> String {
+    let (SealError::Provider(why) | SealError::Final(why)) = error;
+    why
 }
 
 fn cannot_open(file: &KeyFile, header: &SealHeader, why: &str) -> String {
@@ -229,14 +263,6 @@ impl<'a> Opener<'a> {
         Ok(Self { settings, sealer, wrapper: wrapper.filter(|_| !settings.sealing.remove) })
     }
 
-    /// A failed rewrap must not stop a start. The running node tries again, and reports it.
-    async fn newest_wrapping(&mut self, key: &Arc<SealKey>, files: &[KeyFile]) -> Arc<SealKey> {
-        match self.sealer.rewrap(key).await {
-            Ok(Some(newer)) if files::check_writable(files).is_ok() => Arc::new(newer),
-            _ => Arc::clone(key),
-        }
-    }
-
     async fn attempt(&mut self, files: &[KeyFile], writes: Writes) -> Result<Seal, SealError> {
         let keys = open_keys(&mut self.sealer, files).await?;
         // The root key's file is rewritten first, so its seal is the newest. Other files may come from another node.
@@ -248,7 +274,7 @@ impl<'a> Opener<'a> {
                 let is_wanted =
                     |header: &SealHeader| wrapper.wraps(header) && recovery.is_recipient_of(&header.for_recovery);
                 Some(match keys.first().filter(|key| of_root && is_wanted(&key.header)) {
-                    Some(key) if self.sealer.has_wrapper_of(key).await => self.newest_wrapping(key, files).await,
+                    Some(key) if self.sealer.has_wrapper_of(key).await => Arc::clone(key),
                     _ => {
                         files::check_writable(files).map_err(SealError::Final)?;
                         Arc::new(self.sealer.create(wrapper, &recovery).await?)

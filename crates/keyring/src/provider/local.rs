@@ -190,7 +190,7 @@ fn stage(path: &Path, bytes: &[u8]) -> Result<PathBuf, Error> {
     next.push(".next");
     let next = PathBuf::from(next);
     // Remove any temporary file left by a crash; it was never in use.
-    if next.is_file() {
+    if next.symlink_metadata().is_ok_and(|facts| !facts.is_dir()) {
         erasing(&next, || fs::remove_file(&next)).map_err(io_at(&next))?;
     }
     write_new(&next, bytes).map_err(io_at(&next))?;

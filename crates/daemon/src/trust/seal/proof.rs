@@ -10,9 +10,9 @@ use tokio::sync::oneshot;
 use bascule_keyring::seal::Seal;
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_providers::folder::KeyFolder;
-use bascule_providers::sealing::{SealError, Sealer};
+use bascule_providers::sealing::Sealer;
 
-use super::{Opener, files, open_keys};
+use super::{Opener, files, open_keys, reason, use_newest_version};
 use crate::config::Settings;
 use crate::process::system::System;
 use crate::trust::renewal::RenewalService;
@@ -81,11 +81,7 @@ impl SealedNode {
     }
 
     async fn rewrap(self: &Arc<Self>, sealer: &mut Sealer) -> Result<(), String> {
-        let seal = self.settings.seal();
-        let Some(key) = seal.active() else { return Ok(()) };
-        if let Some(newer) = sealer.rewrap(&key).await.map_err(reason)? {
-            seal.set_wrapping(newer);
-        }
+        use_newest_version(sealer, self.settings.seal()).await?;
         self.blocking(Self::rewrap_files).await
     }
 
@@ -118,9 +114,4 @@ impl SealedNode {
         self.spawn.block(TaskKind::Maintenance, Box::new(move || drop(done.send(work(&node)))));
         result.await.unwrap_or_else(|_| Err("the check was interrupted".to_owned()))
     }
-}
-
-fn reason(error: SealError) -> String {
-    let (SealError::Provider(why) | SealError::Final(why)) = error;
-    why
 }
