@@ -43,6 +43,28 @@ pub struct BackupRecord {
     /// What backups have found at the location. Since feature level 4.
     #[prost(message, optional, tag = "240")]
     pub findings: Option<Findings>,
+    /// Set if one root key is enough to open the last verified backup. Since feature level 4.
+    #[prost(message, optional, tag = "220")]
+    pub sole_root_key: Option<SoleRootKey>,
+}
+
+/// A root key that opens backups without the help of earlier ones.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct SoleRootKey {
+    /// Its public id.
+    #[prost(string, tag = "1")]
+    pub id: String,
+    /// When the first of those backups began.
+    #[prost(uint64, tag = "2")]
+    pub since_ms: u64,
+}
+
+impl BackupRecord {
+    /// Returns when the first backup began that needs only the root key with this id.
+    #[must_use]
+    pub fn first_with_only(&self, root_key_id: &str) -> Option<Millis> {
+        self.sole_root_key.as_ref().filter(|key| key.id == root_key_id).map(|key| Millis(key.since_ms))
+    }
 }
 
 /// Damage and locks at the location.

@@ -142,3 +142,40 @@ async fn rewrapped_data_outlives_the_earlier_root_keys() -> Outcome {
     restored.end()?;
     nodes.end()
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn root_keys_are_destroyed_only_once_a_scheduled_backup_opens_without_them() -> Outcome {
+    let (folder, homes) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let location = format!("backup.location={}", folder.path().display());
+    let mut daemon = Daemon::start(&small().set(&location).set("backup.interval=365d"))?;
+    let backup_after = async |daemon: &Daemon, last: &str| {
+        let newer = async || {
+            let status = cli(daemon, "cluster status")?;
+            Ok(status["Backups"]["LastVerified"].as_str().filter(|it| *it > last).map(str::to_owned))
+        };
+        until("a scheduled backup is verified", 4 * WAIT_TIMEOUT, newer).await
+    };
+    let first = backup_after(&daemon, "").await?;
+    cli(&daemon, "queue create q; queue send q --body sent; cluster rotation start root-key")?;
+
+    // The backup that follows the rewrap fails, because its location is gone.
+    let away = homes.path().join("away");
+    fs::rename(folder.path(), &away)?;
+    cli(&daemon, "cluster rotation rewrap")?;
+    refused(&daemon, "cluster rotation destroy-root-keys --yes", "no scheduled backup that opens without")?;
+    daemon.terminate()?;
+    fs::rename(&away, folder.path())?;
+    daemon.start_again()?;
+    let second = backup_after(&daemon, &first).await?;
+    for line in ["destroy-root-keys", "destroy-root-keys --yes"] {
+        let shown = cli(&daemon, &format!("cluster rotation {line}"))?;
+        ensure!(shown["AffectedBackups"] == serde_json::json!([first]), "{line}: {shown}");
+    }
+
+    let root_key = key_home(&daemon).join("root.key");
+    ensure!(TestBackup { file: first.into(), root_key: root_key.clone() }.verify(&[]).is_err());
+    let restored = Daemon::start(&TestBackup { file: second.into(), root_key }.restore(&homes.path().join("new"))?)?;
+    receives(&Client::operator(&restored).await?, "q", &["sent"]).await?;
+    restored.end()?;
+    daemon.end()
+}

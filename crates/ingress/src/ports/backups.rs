@@ -17,6 +17,20 @@ pub trait Backups: Send + Sync {
 
     /// Describes the scheduled backups, if this node is configured for them.
     fn scheduled(&self) -> Option<ScheduledBackups>;
+
+    /// Finds the scheduled backups that the active root key alone does not open.
+    fn under_old_root_keys(&self) -> PortFuture<'_, AffectedBackups>;
+}
+
+/// The scheduled backups that need an earlier root key.
+#[derive(Debug, Default)]
+pub struct AffectedBackups {
+    /// Their files or URLs, newest first.
+    pub files: Vec<String>,
+    /// Why they could not be listed, or empty.
+    pub listing_error: String,
+    /// Whether the last verified backup is among them, and no recovery key opens it.
+    pub leaves_none: bool,
 }
 
 /// A backup that may lack acknowledged writes.

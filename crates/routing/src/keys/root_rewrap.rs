@@ -35,6 +35,15 @@ pub fn has_old_token_key(view: &View, root: &RootKeys) -> bool {
     })
 }
 
+/// Returns the id of the active root key, if that alone opens a backup which begins now.
+#[must_use]
+pub fn sole_key(view: &View, root: &RootKeys) -> Option<String> {
+    let is_settled = view.cluster.as_ref()?.rotation.is_root_key_settled();
+    // The newest key wraps the backup's own key.
+    let id = Some(root.id()).filter(|id| is_settled && *id == root.newest().id())?;
+    (!has_old_token_key(view, root) && due(view, root).next().is_none()).then_some(id)
+}
+
 /// Names what would be lost with the earlier root keys, and what to do about it.
 #[must_use]
 pub fn obstacle(view: &View, root: &RootKeys) -> Option<String> {

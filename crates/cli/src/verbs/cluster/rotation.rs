@@ -116,7 +116,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         Verb::DestroyRootKeys { yes, mut change } => {
             change.writing.validate_only |= !yes;
             let response = send_change!(client, change.writing, DestroyOldRootKeysRequest {});
-            (change, response.control_index, root_keys::DESTROY_HINT)
+            let outcome = conclude(client, ctx, &change, response.control_index, root_keys::DESTROY_HINT).await?;
+            return Ok(root_keys::with_backups(outcome, response));
         }
         Verb::Start { what, signer, change } => {
             let [root_key, authority, node_certificates] =
@@ -144,6 +145,17 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             (change, response.control_index, RETIRE_HINT)
         }
     };
+    conclude(client, ctx, &change, control_index, checked).await
+}
+
+/// Waits for a change that has started. `checked` is the text for a dry run.
+async fn conclude(
+    client: &ApiClient,
+    ctx: &mut CliContext,
+    change: &RotationArgs,
+    control_index: u64,
+    checked: &str,
+) -> Result<CliOutcome, Error> {
     if change.writing.validate_only || change.wait == 0 {
         let text =
             if change.writing.validate_only { checked } else { "started; see `bascule cluster rotation status`" };

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use bascule_api::admin::v1::{Backup, BackupReport, CreateBackupResponse, ScheduledBackups};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_ingress::ports::backups::{Backups, EmergencyBackup, RunningBackup};
+use bascule_ingress::ports::backups::{AffectedBackups, Backups, EmergencyBackup, RunningBackup};
 use bascule_keyring::recovery::RecoveryPublicKey;
 use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::{PortFuture, Spawn, TaskKind};
@@ -167,6 +167,15 @@ impl Backups for BackupService {
 
     fn scheduled(&self) -> Option<ScheduledBackups> {
         self.schedule.as_ref()?.describe()
+    }
+
+    fn under_old_root_keys(&self) -> PortFuture<'_, AffectedBackups> {
+        Box::pin(async move {
+            match &self.schedule {
+                Some(schedule) => schedule.under_old_root_keys().await,
+                None => AffectedBackups::default(),
+            }
+        })
     }
 }
 

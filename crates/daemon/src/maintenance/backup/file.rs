@@ -58,7 +58,7 @@ pub enum FileError {
     Header(#[from] HeaderError),
     /// Another root key is needed.
     #[error(
-        "wrong root key: it needs root key `{wanted}`, but `{present}` was given. Use a copy of `keys.root` that is not older than the backup"
+        "wrong root key: it needs root key `{wanted}`, but `{present}` was given. Use a copy of `keys.root` that is not older than the backup, and still has that key"
     )]
     WrongKey { wanted: String, present: String },
     /// Another recovery key is needed.

@@ -4,6 +4,7 @@
 //! Out: backups at the location; that state.
 //! Never: a backup that counts as verified before it was read back, or one without a majority.
 
+mod old_root_keys;
 mod run;
 pub mod state;
 
@@ -36,6 +37,7 @@ const POLL: Duration = Duration::from_millis(500);
 pub fn start(settings: &Settings, service: &BackupService, runtimes: &Runtimes) -> Result<ServiceHandle, Error> {
     let open = |state: &Arc<ScheduleState>| {
         let store = backup_location::open(&state.location, settings, &service.env.clock, runtimes.tasks())?;
+        let store = Arc::clone(state.store.get_or_init(|| Arc::new(store)));
         Ok::<_, Error>((service.clone(), Arc::clone(state), store))
     };
     let opened = service.schedule.as_ref().map(open).transpose()?;

@@ -83,7 +83,8 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
     for path in leftovers(settings, files) {
         erase(&path).map_err(|error| failed(&path, error))?;
     }
-    let outdated: Vec<_> = files.iter().filter(|file| file.header != seal.header() && !file.has_other_wrapping(seal)).collect();
+    let outdated: Vec<_> =
+        files.iter().filter(|file| file.header != seal.header() && !file.has_other_wrapping(seal)).collect();
     for KeyFile { path, .. } in &outdated {
         replace(path, seal).map_err(|error| failed(path, error))?;
     }
@@ -106,7 +107,8 @@ pub fn rewrite(settings: &Settings, files: &[KeyFile], seal: &Seal) -> Result<()
 pub fn rewrap(files: &[KeyFile], seal: &Seal) -> Result<(), String> {
     let mut result = Ok(());
     for KeyFile { path, .. } in files.iter().filter(|file| file.has_other_wrapping(seal)) {
-        result = result.and(replace(path, seal).map_err(|error| format!("cannot replace `{}`: {error}", path.display())));
+        result =
+            result.and(replace(path, seal).map_err(|error| format!("cannot replace `{}`: {error}", path.display())));
     }
     result
 }

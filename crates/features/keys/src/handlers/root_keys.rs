@@ -19,6 +19,8 @@ use crate::Handlers;
 use crate::handlers::to_api::count;
 
 const ROTATING: &str = "is rotating its keys. Wait with `bascule cluster rotation status --wait 600`, and try again.";
+const NO_BACKUP_LEFT: &str = "has no scheduled backup that opens without the earlier root keys. One starts by itself \
+    after the rewrap: wait until `bascule cluster status` shows it, and try again.";
 
 handlers! {
     RewrapUnderRootKeyRequest:
@@ -63,14 +65,20 @@ impl Handlers {
         let view = self.services.view(false).await?;
         Services::require_feature(&view, Feature::Rewrapping)?;
         let cluster = Services::cluster(&view)?;
-        // During a rotation the control group refuses the command, or recognizes a retry.
+        let backups = self.services.backups.under_old_root_keys().await;
         let obstacle = root_rewrap::obstacle(&view, &self.services.root_keys);
+        let obstacle = obstacle.or_else(|| backups.leaves_none.then(|| NO_BACKUP_LEFT.to_owned()));
+        // During a rotation the control group refuses the command, or recognizes a retry.
         if let Some(reason) = obstacle.filter(|_| cluster.rotation.step().is_none()) {
             return Err(errors::fault(Fault::invalid_state(Noun::Cluster, cluster.id.to_string(), reason)));
         }
         let kind = Kind::Rotate(Rotate { action: Some(RotationAction::DestroyRootKeys(cluster.rotation.step_at)) });
         let content = id::hash("content", &[b"destroy root keys".as_slice()]);
         let changed = self.services.change(&permit, write_options, content, kind).await?;
-        Ok(DestroyOldRootKeysResponse { control_index: changed.index.0 })
+        Ok(DestroyOldRootKeysResponse {
+            affected_backups: backups.files,
+            backup_listing_error: backups.listing_error,
+            control_index: changed.index.0,
+        })
     }
 }

@@ -1,6 +1,6 @@
-//! `bascule cluster rotation rewrap`: moves data keys to the active root key until none is left.
+//! `bascule cluster rotation rewrap` and `destroy-root-keys`: the two steps that give up earlier root keys.
 
-use bascule_api::admin::v1::RewrapUnderRootKeyRequest;
+use bascule_api::admin::v1::{DestroyOldRootKeysResponse, RewrapUnderRootKeyRequest};
 use bascule_cli_io::client::{ApiClient, send_change};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
@@ -12,6 +12,21 @@ use crate::verbs::{CliOutcome, WriteArgs};
 pub(super) const DESTROY_HINT: &str = "nothing in the cluster needs the earlier root keys. Without them, backups from \
     before the rewrap open only with a saved copy of `keys.root` or the recovery key, and audit logs verify only with the \
     key that `bascule audit public-key --current` shows. Add `--yes` to proceed; this cannot be undone";
+
+/// Adds the scheduled backups that need the keys.
+pub(super) fn with_backups(mut outcome: CliOutcome, response: DestroyOldRootKeysResponse) -> CliOutcome {
+    let DestroyOldRootKeysResponse { affected_backups, backup_listing_error: error, .. } = response;
+    outcome.view.json =
+        outcome.view.json.texts("AffectedBackups", &affected_backups).text("BackupListingError", &error);
+    if !error.is_empty() {
+        let text = format!("warning: cannot list the scheduled backups that need the earlier root keys: {error}");
+        outcome.view.add(OutputBlock::Line(text));
+    } else if !affected_backups.is_empty() {
+        let rows = affected_backups.into_iter().map(|file| vec![file]).collect();
+        outcome.view.add(OutputBlock::Rows { head: vec!["SCHEDULED BACKUPS THAT NEED THE EARLIER ROOT KEYS"], rows });
+    }
+    outcome
+}
 
 pub(super) async fn rewrap(client: &ApiClient, mut writing: WriteArgs) -> Result<CliOutcome, Error> {
     let mut moved = 0;

@@ -91,7 +91,7 @@ answers! { Rotation:
     rewrap_under_root_key(RewrapUnderRootKeyRequest) -> RewrapUnderRootKeyResponse =
         |_| Ok(RewrapUnderRootKeyResponse { rewrapped_count: 2, old_root_key_ids: vec!["3b00".into()], ..Default::default() });
     destroy_old_root_keys(DestroyOldRootKeysRequest) -> DestroyOldRootKeysResponse =
-        |_| Ok(DestroyOldRootKeysResponse { control_index: 7 });
+        |_| Ok(DestroyOldRootKeysResponse { affected_backups: vec!["/backups/1.backup".into()], control_index: 7, ..Default::default() });
     start_rotation(StartRotationRequest) -> StartRotationResponse = |_| Ok(StartRotationResponse { control_index: 7 });
     describe_rotation(DescribeRotationRequest) -> DescribeRotationResponse = |_| Ok(DescribeRotationResponse {
         in_progress: true,

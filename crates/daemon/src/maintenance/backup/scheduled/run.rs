@@ -13,7 +13,7 @@ use bascule_backups::inspection::{Inspection, inspect};
 use bascule_backups::limits::CONCURRENT_LIMIT_PARTS;
 use bascule_backups::names::Series;
 use bascule_backups::part::Part;
-use bascule_backups::record::{BackupRecord, Findings};
+use bascule_backups::record::{BackupRecord, Findings, SoleRootKey};
 use bascule_backups::retention::{self, Remains, Retention};
 use bascule_backups::store::Store;
 use bascule_backups::unlisted::Unlisted;
@@ -67,9 +67,12 @@ impl Run<'_> {
             let findings = Some(pruned.into_iter().fold(findings.clone(), Findings::with_remains));
             self.record(|old| BackupRecord { findings, ..old }).await?;
         }
+        // Read before the snapshot, which then has no older data keys. A rotation in between changes the header's key.
+        let sole_key = self.state.view().and_then(|view| self.state.sole_root_key(&view));
         let captured = self.service.capture(level, BTreeSet::new()).await;
         let (mut capture, writer, header) = captured.map_err(|refusal| refusal.message)?;
         let (began, root_key) = (capture.began, wrapping_key(&header));
+        let sole_key = sole_key.filter(|id| Some(id) == root_key.as_ref());
         if earlier_key != root_key {
             // A removed node knows the keys of the parts from before the last rotation.
             earlier = Inspection::default();
@@ -96,7 +99,15 @@ impl Run<'_> {
         findings.add_damage(&[], &parts, self.started);
         let record =
             BackupRecord { verified, verified_ms, size_bytes, sent_bytes, recovery_key_id, ..Default::default() };
-        self.record(|_| BackupRecord { findings: Some(findings.clone()), ..record }).await?;
+        let sole_root_key = |old: BackupRecord| {
+            sole_key.map(|id| SoleRootKey { since_ms: old.first_with_only(&id).unwrap_or(began).0, id })
+        };
+        self.record(|old| BackupRecord {
+            findings: Some(findings.clone()),
+            sole_root_key: sole_root_key(old),
+            ..record
+        })
+        .await?;
         let pruned = self.prune(&series, self.state.keep - 1, &findings).await;
         let remains = pruned.map_err(|why| format!("it is complete, but older ones cannot be deleted: {why}"))?;
         match findings.clone().with_remains(remains) {

@@ -1,6 +1,6 @@
 //! The state of scheduled backups in the control group, from which every node knows their age.
 
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use opentelemetry::metrics::Meter;
@@ -9,8 +9,10 @@ use bascule_api::admin::v1::{BackupDamage, ScheduledBackups};
 use bascule_backups::location::Location;
 use bascule_backups::names::Series;
 use bascule_backups::record::{BackupRecord, Findings};
+use bascule_backups::store::Store;
 use bascule_backups::timetable::Timetable;
 use bascule_keyring::mac::IndexKey;
+use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
@@ -35,8 +37,11 @@ const PROGRESS_LIMIT_MS: u64 = 12 * PROGRESS_INTERVAL_MS;
 pub struct ScheduleState {
     pub(super) location: Location,
     pub(super) keep: usize,
+    /// The open location, from the start of the backups' task.
+    pub(super) store: OnceLock<Arc<Store>>,
+    pub(super) root: Arc<RootKeys>,
+    pub(super) cluster: ClusterId,
     timetable: Timetable,
-    cluster: ClusterId,
     index_key: Arc<IndexKey>,
     recovery_key_id: Option<String>,
     views: Weak<ViewStore>,
@@ -57,6 +62,8 @@ impl ScheduleState {
         let state = Arc::new(Self {
             location: settings.backup.location.clone()?,
             keep: settings.backup.keep,
+            store: OnceLock::new(),
+            root: Arc::clone(&bootstrap.keys.root),
             timetable: settings.backup.timetable,
             cluster: bootstrap.identity.cluster,
             index_key: Arc::clone(&bootstrap.index_key),
@@ -87,7 +94,7 @@ impl ScheduleState {
         Some(state)
     }
 
-    fn view(&self) -> Option<Arc<View>> {
+    pub(super) fn view(&self) -> Option<Arc<View>> {
         Some(self.views.upgrade()?.current())
     }
 
@@ -98,7 +105,7 @@ impl ScheduleState {
     }
 
     /// Each restore makes a new index key, and a recovery starts a new incarnation.
-    fn series_in(&self, view: &View) -> Series {
+    pub(super) fn series_in(&self, view: &View) -> Series {
         let [a, b, c, d, ..] = self.index_key.name("backup series", &view.index.incarnation().to_be_bytes());
         Series::new(self.cluster, u32::from_be_bytes([a, b, c, d]))
     }
@@ -119,14 +126,15 @@ impl ScheduleState {
     }
 
     /// A backup at another location, or from before a restore, does not count.
-    fn record(&self, view: &View) -> BackupRecord {
+    pub(super) fn record(&self, view: &View) -> BackupRecord {
         let row = view.cluster.as_ref().and_then(|cluster| view.resource(KIND, cluster.scope.account(), KIND));
         let record = row.and_then(|row| codec::decode::<BackupRecord>(&row.spec).ok()).unwrap_or_default();
         let own = self.series_in(view).index(Millis(record.verified_ms));
         if record.verified == self.location.join(&own) {
             return record;
         }
-        BackupRecord { verified: String::new(), verified_ms: 0, size_bytes: 0, sent_bytes: 0, findings: None, ..record }
+        let record = BackupRecord { findings: None, sole_root_key: None, ..record };
+        BackupRecord { verified: String::new(), verified_ms: 0, size_bytes: 0, sent_bytes: 0, ..record }
     }
 
     pub(super) fn findings(&self) -> Findings {
@@ -138,7 +146,8 @@ impl ScheduleState {
             let record = self.record(&view);
             // A restart may have corrected the cause, so an earlier failure does not delay the next attempt.
             let failed = time(record.failed_ms).filter(|failed| *failed >= self.started);
-            let verified = time(record.verified_ms).filter(|_| !self.lacks_recovery_key(&record));
+            let is_outdated = self.lacks_recovery_key(&record) || self.is_before_rewrap(&view, &record);
+            let verified = time(record.verified_ms).filter(|_| !is_outdated);
             self.timetable.is_due(verified, failed, self.clock.wall())
         })
     }
