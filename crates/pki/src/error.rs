@@ -192,10 +192,10 @@ pub enum HandshakeRejection {
     /// The certificate is a CA certificate, or may sign certificates or revocation lists.
     #[error("a CA or signing certificate cannot be used as a client certificate: issue a leaf certificate with it")]
     SigningCertificate,
-    /// The CA's key is exposed, and the cluster does not vouch for the certificate.
+    /// The CA is retired, or its key is exposed and the cluster does not vouch for the certificate.
     #[error(
-        "a removed node has the key of the certificate's CA, and the certificate is not on record or was in that \
-         node's files: issue a new one"
+        "the certificate's CA is retired, or a removed node has that CA's key and the certificate is not on record or \
+         was in that node's files: issue a new one (docs/operate/rotation.md#after-a-removal)"
     )]
     NotOnRecord,
     /// The peer rejected the handshake with a TLS alert.

@@ -2,7 +2,7 @@
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer};
-use x509_parser::prelude::{CertificateRevocationList, FromDer, GeneralName, X509Certificate};
+use x509_parser::prelude::{CertificateRevocationList, FromDer, GeneralName, X509Certificate, X509Name};
 
 use crate::error::Error;
 use crate::peer::sha256;
@@ -152,6 +152,17 @@ pub fn subject_der(pem: &str) -> Result<Vec<u8>, Error> {
     let der = CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| bad())?;
     let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| bad())?;
     Ok(certificate.subject().as_raw().to_vec())
+}
+
+/// Returns a DER-encoded name in the format of [`Issuance::issuer`].
+#[must_use]
+pub fn name_text(der: &[u8]) -> Option<String> {
+    X509Name::from_der(der).ok().map(|(_, name)| name.to_string())
+}
+
+/// Whether a certificate names itself as its issuer, as a root CA's does.
+pub(crate) fn is_self_issued(der: &CertificateDer<'_>) -> bool {
+    X509Certificate::from_der(der).is_ok_and(|(_, it)| it.issuer().as_raw() == it.subject().as_raw())
 }
 
 /// Returns the first certificate's raw public key, without the algorithm identifier.

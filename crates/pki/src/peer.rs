@@ -77,7 +77,10 @@ impl TlsPeer {
         let mut issuers_above = Vec::new();
         for above in &chain[1..] {
             until = until.min(inventory::parse_der(above)?.not_after_unix_s);
-            issuers_above.push(inventory::issuer_and_serial(above)?.0);
+            // Some clients send every root that they trust. The one that signed is also named further down the chain.
+            if !inventory::is_self_issued(above) {
+                issuers_above.push(inventory::issuer_and_serial(above)?.0);
+            }
         }
         Ok(Self {
             fingerprint_sha256: sha256(leaf)?,
@@ -102,8 +105,8 @@ impl TlsPeer {
         &self.issuer
     }
 
-    /// Returns the DER-encoded issuer names of all presented certificates. The trusted CA is among them, even if the
-    /// leaf names an intermediate.
+    /// Returns the DER-encoded issuer names of the leaf and the intermediates. The trusted CA is among them, even if
+    /// the leaf names an intermediate.
     pub fn issuers(&self) -> impl Iterator<Item = &[u8]> {
         std::iter::once(&self.issuer).chain(&self.issuers_above).map(Vec::as_slice)
     }

@@ -82,6 +82,12 @@ impl ViewStore {
         }
     }
 
+    /// Returns the index of the latest change that the builder was given. The current view may not have it yet.
+    #[must_use]
+    pub fn submitted(&self) -> ControlIndex {
+        self.waiting.lock().index
+    }
+
     /// Returns the view's freshness tracker.
     #[must_use]
     pub const fn freshness(&self) -> &Freshness {

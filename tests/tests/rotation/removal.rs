@@ -72,6 +72,16 @@ async fn listed(asking: &Path, certificate: &Context) -> Outcome<Value> {
     .await
 }
 
+/// Whether node 2 accepts the certificate from another node.
+async fn is_peer(nodes: &Nodes, cluster: ClusterId, certificate: IssuedCert) -> Outcome<bool> {
+    let IssuedCert { certificate_pem: chain, key } = certificate;
+    let authorities = read(nodes.node(1)?, "pki/authority.pem")?;
+    let source = TlsSource::Pem { chain, key, authorities, crls: Vec::new() };
+    let tls = PeerTls::load(cluster, source, Arc::new(SystemAmbient))?;
+    let tcp = TcpStream::connect(nodes.peer_address(2)?).await?;
+    Ok(tls.connect(tcp, NodeId(2), WAIT_TIMEOUT).await.is_ok())
+}
+
 /// Credentials that were made from one node's files, and that no node has issued.
 struct Forgeries {
     /// Operator certificates: one with the serial number of a recorded one, and one from an intermediate CA.
@@ -117,18 +127,11 @@ impl Forgeries {
 
     /// Whether node 2 accepts each: the clients over gRPC, the token, and the peer.
     async fn accepted(&self, nodes: &Nodes, cluster: ClusterId, honest: &Client) -> Outcome<[bool; 4]> {
-        let IssuedCert { certificate_pem: chain, key } = self.peer.clone();
-        let source =
-            TlsSource::Pem { chain, key, authorities: read(nodes.node(1)?, "pki/authority.pem")?, crls: Vec::new() };
-        let (tls, tcp) = (
-            PeerTls::load(cluster, source, Arc::new(SystemAmbient))?,
-            TcpStream::connect(nodes.peer_address(2)?).await?,
-        );
         Ok([
             connects(&self.clients[0]).await,
             connects(&self.clients[1]).await,
             whoami(&honest.with_token(&self.token)?).await.is_ok(),
-            tls.connect(tcp, NodeId(2), WAIT_TIMEOUT).await.is_ok(),
+            is_peer(nodes, cluster, self.peer.clone()).await?,
         ])
     }
 
@@ -251,5 +254,64 @@ async fn exposed_keys_are_retired_at_a_deadline_that_is_postponed_on_the_record(
     })
     .await?;
     ensure!(read(node, "pki/authority.pem")?.matches("BEGIN").count() == 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_starting_node_accepts_only_peers_that_are_on_record_or_have_a_note() -> Outcome {
+    let mut nodes = Nodes::form(&plan(3)).await?;
+    let cluster = ClusterId::parse(&nodes.status(1).await?.cluster_id).context("no cluster id")?;
+    let ((honest, honest_file), first) = (issue_operator(&nodes, 2, "honest")?, nodes.node(1)?);
+    let key = PrivateKey::from_pem(read(first, "pki/authority.key")?)?;
+    let span = Validity { not_before_unix_s: now_s() - DAY_S, not_after_unix_s: now_s() + DAY_S };
+    let authority = Authority::from_pem(&read(first, "pki/authority.pem")?, key, now_s())?;
+    let unrecorded = authority.issue(&node::leaf(cluster, NodeId(3), &[])?, span, [8; 16])?;
+    // This holds the rotation in its first step, in which peers still trust the exposed CA.
+    let obstacle = nodes.node(3)?.pki().join("authority.key.next");
+    fs::create_dir(&obstacle)?;
+    command::run_with_context(
+        &honest_file,
+        &["cluster", "remove", "1", "--yes", "--without-redundancy", "--wait", "120"],
+    )?;
+    status_when(&Client::connect(&honest).await?, "the keys are exposed", |it| it.exposed_keys.is_some()).await?;
+    for number in [2, 3] {
+        nodes.node_mut(number)?.terminate()?;
+    }
+
+    let starting = nodes.node_mut(2)?.launch(&[])?;
+    let third = nodes.node(3)?;
+    let key = PrivateKey::from_pem(read(third, "pki/node.key")?)?;
+    let recorded = IssuedCert { certificate_pem: read(third, "pki/node.pem")?, key };
+    wait::until("node 2 serves its peers", FORM_LIMIT, async || {
+        ensure!(!is_peer(&nodes, cluster, unrecorded.clone()).await.unwrap_or(false), "it needs no record");
+        Ok(is_peer(&nodes, cluster, recorded.clone()).await.unwrap_or(false).then_some(()))
+    })
+    .await?;
+    ensure!(!is_peer(&nodes, cluster, unrecorded.clone()).await?);
+    fs::write(nodes.node(2)?.pki().join("issued-three.pem"), &unrecorded.certificate_pem)?;
+    ensure!(is_peer(&nodes, cluster, unrecorded).await?);
+
+    fs::remove_dir(&obstacle)?;
+    nodes.node_mut(3)?.start_again()?;
+    nodes.node_mut(2)?.wait_ready(&starting)?;
+    status_when(&Client::connect(&honest).await?, "the rotation ends", |it| !it.in_progress).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_copy_in_tls_authorities_does_not_keep_a_retired_ca_valid() -> Outcome {
+    let mut nodes = Nodes::first(&plan(1))?;
+    let (cluster, old) = (nodes.status(1).await?.cluster_id, nodes.context(1)?);
+    rotation(nodes.node(1)?, "start ca")?;
+    let (bundle, copy) = (read(nodes.node(1)?, "pki/authority.pem")?, nodes.home().join("copy.pem"));
+    fs::write(&copy, &bundle)?;
+    let node = nodes.node_mut(1)?;
+    let options = node.options_mut().clone().set(&format!("tls.authorities={}", copy.display()));
+    *node.options_mut() = options.set(&format!("tls.operators=spiffe://{cluster}/operator"));
+    node.restart()?;
+    let (old, new) = (Context { ca: bundle.clone().into_bytes(), ..old }, nodes.context(1)?);
+    ensure!(connects(&old).await);
+    rotation(nodes.node(1)?, "retire --yes --force")?;
+    let with_all_roots = Context { cert: [&new.cert[..], bundle.as_bytes()].concat(), ..new };
+    ensure!(!connects(&old).await && connects(&with_all_roots).await);
     Ok(())
 }

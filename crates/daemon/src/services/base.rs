@@ -45,6 +45,9 @@ use crate::trust::cert_watcher::CertWatcher;
 use crate::trust::issued::IssuedRecord;
 use crate::trust::peer_setup::PeerSetup;
 
+/// How long a starting node waits for the view of its stored rows before it serves peers.
+const FIRST_VIEW_LIMIT_MS: u64 = 120_000;
+
 /// The Raft groups and the services built directly on them.
 pub struct BaseServices {
     /// The groups.
@@ -136,9 +139,7 @@ impl BaseServices {
         let leaders: Arc<dyn LeaderQueries> = LeaderRouter::new(leader_queries, Arc::clone(&groups));
         bootstrap.key_providers.connect(&mut peer_setup, &view_store, &leaders);
         let key_status = KeyStatus::new(Arc::clone(&air.clock));
-        let (renewal, clock) = (Arc::clone(&bootstrap.renewal), Arc::clone(&air.clock));
-        let issued = IssuedRecord::new(identity.node, Arc::clone(&view_store), Arc::clone(&key_status), renewal, clock);
-        issued.enforce(&bootstrap.tls, peer_setup.tls.as_ref().map(|tls| &**tls.material()), &bootstrap.keys.sessions);
+        let issued = enforce_record(bootstrap, &peer_setup, &view_store, &key_status, air).await;
         serve_peers(&mut peer_setup, settings, bootstrap, (&groups, &view_store, &auditor), &issued, air, runtimes);
         let propose = auditor.wrap(bootstrap.injected_fault.wrap_proposer(Arc::clone(&groups) as _));
         let put = put_service(&view_store, bootstrap, propose, (steps, settings.limits.shared), air, meter, runtimes);
@@ -226,6 +227,22 @@ fn watch_peer_certificates(peer_setup: &PeerSetup, env: &Env, meter: &Meter, run
     let failures = metrics::watch_peer_certificates(meter, &tls);
     let watcher = CertWatcher { tls, clock: Arc::clone(&env.clock), spawn: runtimes.tasks(), failures };
     runtimes.tasks().spawn(TaskKind::Listener, Box::pin(watcher.watch()));
+}
+
+/// Makes the listeners ask the record of issued credentials, and waits for the view of the stored rows. An empty view
+/// knows of no removal, so it would let any peer in.
+async fn enforce_record(
+    bootstrap: &Bootstrap,
+    peer_setup: &PeerSetup,
+    view_store: &Arc<ViewStore>,
+    key_status: &Arc<KeyStatus>,
+    env: &Env,
+) -> Arc<IssuedRecord> {
+    let (renewal, clock) = (Arc::clone(&bootstrap.renewal), Arc::clone(&env.clock));
+    let issued = IssuedRecord::new(&bootstrap.identity, Arc::clone(view_store), Arc::clone(key_status), renewal, clock);
+    issued.enforce(&bootstrap.tls, peer_setup.tls.as_ref().map(|tls| &**tls.material()), &bootstrap.keys.sessions);
+    view_store.reached_within(view_store.submitted(), FIRST_VIEW_LIMIT_MS).await;
+    issued
 }
 
 /// Starts serving peers and joining nodes.

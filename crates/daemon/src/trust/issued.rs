@@ -19,6 +19,7 @@ use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::limits::USER_SESSION_LIMIT_SECONDS;
 use bascule_keyring::session::{SessionKeys, SessionRecord};
 use bascule_model::ambient::Clock;
+use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
 use bascule_pki::inventory::{self, Issuance};
@@ -29,16 +30,18 @@ use bascule_statemachine::control::limits::{ISSUED_TEXT_LIMIT_CHARS, SERIAL_LIMI
 use bascule_statemachine::level::Feature;
 use bascule_view::store::ViewStore;
 
+use crate::disk::data_dir::NodeIdentity;
 use crate::trust::certificates::notes;
 use crate::trust::renewal::RenewalService;
 
-use rules::{Listener, Presented, Verdict};
+use rules::{Authority, Listener, Presented, Verdict};
 
 /// How many credentials wait for the control group. Further short-lived ones are not recorded.
 const WAITING_LIMIT_COUNT: usize = 20_000;
 
 /// This node's access to the record of issued credentials.
 pub struct IssuedRecord {
+    cluster: ClusterId,
     node: NodeId,
     view_store: Arc<ViewStore>,
     key_status: Arc<KeyStatus>,
@@ -54,14 +57,15 @@ impl IssuedRecord {
     /// Creates the record of a node.
     #[must_use]
     pub fn new(
-        node: NodeId,
+        identity: &NodeIdentity,
         view_store: Arc<ViewStore>,
         key_status: Arc<KeyStatus>,
         renewal: Arc<RenewalService>,
         clock: Arc<dyn Clock>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            node,
+            cluster: identity.cluster,
+            node: identity.node,
             view_store,
             key_status,
             renewal,
@@ -122,26 +126,27 @@ impl IssuedRecord {
     }
 
     fn accepts_certificate(&self, listener: Listener, peer: &TlsPeer) -> bool {
-        let view = self.view_store.current();
-        if view.issued.state.exposure.is_none() && view.issued.state.first_use_before_ms == 0 {
+        let (view, fingerprint) = (self.view_store.current(), &peer.fingerprint_sha256);
+        let authority = rules::oldest_authority(self.cluster, &self.key_status.summary().issuers, peer.issuers());
+        let is_record_needed = view.issued.state.exposure.is_some() || view.issued.state.first_use_before_ms != 0;
+        if !is_record_needed && authority != Authority::Retired {
             return true;
         }
-        // A node that is behind may lack its leader's certificate, and can get that record only from its leader.
-        if listener == Listener::Peers && self.view_store.freshness().check(self.clock.boot()).is_err() {
-            return true;
-        }
-        let (keys, fingerprint) = (self.key_status.summary(), &peer.fingerprint_sha256);
-        let presented = Presented {
-            fingerprint,
-            oldest_authority: keys.issuers.iter().rposition(|own| peer.issuers().any(|issuer| issuer == own)),
-            not_before: from_unix_s(peer.not_before_unix_s),
-        };
-        let has_note = || notes::path(&self.renewal.settings().folder, fingerprint).exists();
+        let presented = Presented { fingerprint, authority, not_before: from_unix_s(peer.not_before_unix_s) };
         match rules::judge(&view, listener, &presented) {
             Verdict::Accept => true,
             Verdict::Refuse => false,
+            Verdict::AcceptIfOwn if self.is_waiting_or_recorded(fingerprint) => true,
             // A note counts at once, so that `basculed issue` also lets an operator in who has lost the majority.
-            Verdict::AcceptIfOwn => has_note() || self.is_waiting_or_recorded(fingerprint),
+            Verdict::AcceptIfOwn if listener == Listener::Api => {
+                notes::path(&self.renewal.settings().folder, fingerprint).exists()
+            }
+            Verdict::AcceptIfOwn => {
+                // A node that is behind can get the record of a later CA's certificates only from their holders.
+                let is_behind = self.view_store.freshness().check(self.clock.boot()).is_err();
+                (is_behind && rules::is_later_than(&view, peer.issuers()))
+                    || notes::exists(&self.renewal.settings().folder, fingerprint)
+            }
             Verdict::AcceptAndRecord => {
                 let is_waiting = self.waiting().contains_key(&fingerprint[..]);
                 if !is_waiting && let Ok(issuance) = peer.issuance() {

@@ -36,6 +36,13 @@ pub fn path(folder: &Path, fingerprint: &[u8; 32]) -> PathBuf {
     folder.join(format!("{PREFIX}{}{SUFFIX}", hex(fingerprint)))
 }
 
+/// Whether a certificate has a note of any name. This reads all notes, since a starting node does not record them yet.
+#[must_use]
+pub fn exists(folder: &Path, fingerprint: &[u8; 32]) -> bool {
+    let is_it = |file: &CertificateFile| inventory::fingerprint_sha256(&file.pem).is_ok_and(|it| it == *fingerprint);
+    read_all(folder).is_ok_and(|files| files.iter().any(is_it))
+}
+
 /// Writes and syncs the note for a certificate.
 ///
 /// # Errors
