@@ -42,6 +42,13 @@ impl Issued {
         self.certificates.contains_key(digest) || self.sessions.contains_key(digest)
     }
 
+    /// Whether recording the credential would change nothing.
+    #[must_use]
+    pub fn covers(&self, credential: &IssuedCredential) -> bool {
+        let lacks_holder = self.certificate(&credential.digest).is_some_and(|it| credential.completes(it));
+        self.contains(&credential.digest) && !lacks_holder
+    }
+
     /// Looks a certificate up by its SHA-256 fingerprint.
     #[must_use]
     pub fn certificate(&self, fingerprint: &[u8]) -> Option<&IssuedCredential> {

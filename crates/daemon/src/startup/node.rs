@@ -254,7 +254,6 @@ async fn record_issued(bootstrap: &Bootstrap, services: &BaseServices, runtimes:
         propose: Arc::clone(&services.groups) as _,
         auditor: Arc::clone(&services.auditor),
         spawn: runtimes.tasks(),
-        cluster: bootstrap.identity.cluster,
         account: bootstrap.identity.scope.account().number(),
     });
     recorder.flush().await;

@@ -36,7 +36,10 @@ fn add(ctx: &mut CommandContext<'_, '_>, record: &RecordCredentials) -> Result<(
     sweep(ctx, record.clock_ms.min(ctx.now_ms), record.credentials.len() + SWEPT_EXTRA_ROWS)?;
     for credential in &record.credentials {
         check(credential)?;
-        if ctx.get::<IssuedCredential>(&credential.key())?.is_some() {
+        if let Some(recorded) = ctx.get::<IssuedCredential>(&credential.key())? {
+            if credential.completes(&recorded) {
+                ctx.put(IssuedCredential { kind: credential.kind, holder: credential.holder, ..recorded });
+            }
             continue;
         }
         let is_short_lived = credential.kind().is_short_lived();

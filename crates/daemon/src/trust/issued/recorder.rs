@@ -14,10 +14,9 @@ use bascule_audit::record::{Identity, Record};
 use bascule_ingress::audit::Auditor;
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::fault::Fault;
-use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
+use bascule_pki::authority;
 use bascule_pki::revoked::hex;
-use bascule_pki::{authority, inventory};
 use bascule_statemachine::codec::control::issued::{
     ChangeIssued, CredentialKind, IssuedAction, IssuedCredential, RecordCredentials,
 };
@@ -49,8 +48,6 @@ pub struct IssuedRecorder {
     pub auditor: Arc<Auditor>,
     /// Runs blocking file I/O.
     pub spawn: Arc<dyn Spawn>,
-    /// The cluster.
-    pub cluster: ClusterId,
     /// The management account's number.
     pub account: u64,
 }
@@ -125,10 +122,10 @@ impl IssuedRecorder {
 
     /// Queues the folder's new certificates, and deletes the notes that are on record.
     async fn read_folder(&self) -> Vec<String> {
-        let ((done, read), record, cluster) = (oneshot::channel(), Arc::clone(&self.record), self.cluster);
+        let ((done, read), record) = (oneshot::channel(), Arc::clone(&self.record));
         let work = move || {
             let problems: Vec<String> = match notes::read_all(&record.renewal.settings().folder) {
-                Ok(files) => files.iter().filter_map(|file| take_in(&record, cluster, file).err()).collect(),
+                Ok(files) => files.iter().filter_map(|file| take_in(&record, file).err()).collect(),
                 Err(error) => vec![error.chain()],
             };
             drop(done.send(problems));
@@ -140,7 +137,7 @@ impl IssuedRecorder {
     async fn send(&self, batch: &[IssuedCredential]) -> Result<(), Failure> {
         let (node, now) = (self.record.node.0, self.record.clock.wall());
         let view = self.record.view_store.current();
-        let new = batch.iter().filter(|it| it.expires_ms >= now.0 && !view.issued.contains(&it.digest));
+        let new = batch.iter().filter(|it| it.expires_ms >= now.0 && !view.issued.covers(it));
         let credentials: Vec<_> = new.map(|it| IssuedCredential { node, ..it.clone() }).collect();
         if !credentials.is_empty() {
             // The call that started a session or login has its own audit record.
@@ -175,21 +172,20 @@ impl IssuedRecorder {
     }
 }
 
-fn take_in(record: &IssuedRecord, cluster: ClusterId, file: &CertificateFile) -> Result<(), String> {
+fn take_in(record: &IssuedRecord, file: &CertificateFile) -> Result<(), String> {
     let note: Option<&PathBuf> = (file.kind == CredentialKind::Client).then_some(&file.path);
-    let is_recorded = |fingerprint: [u8; 32]| record.view_store.current().issued.contains(&fingerprint);
-    if !inventory::fingerprint_sha256(&file.pem).is_ok_and(is_recorded) {
-        let certificate = of_pem(&file.pem, file.kind, file.has_key.then_some(record.node));
-        let Some(certificate) = certificate.ok().filter(|it| authority::is_of_cluster(cluster, &it.issuer)) else {
-            let problem =
-                |path: &PathBuf| format!("`{}` is no readable certificate of the cluster's CA", path.display());
-            return note.map(problem).map_or(Ok(()), Err);
-        };
-        if certificate.expires_ms >= record.clock.wall().0 {
-            // It replaces a first use, which knows nothing of the holder.
-            record.waiting().insert(certificate.digest.clone(), certificate);
-            return Ok(());
+    let certificate = of_pem(&file.pem, file.kind, file.has_key.then_some(record.node));
+    let Some(certificate) = certificate.ok().filter(|it| authority::is_of_cluster(record.cluster, &it.issuer)) else {
+        let problem = |path: &PathBuf| format!("`{}` is no readable certificate of the cluster's CA", path.display());
+        return note.map(problem).map_or(Ok(()), Err);
+    };
+    if certificate.expires_ms >= record.clock.wall().0 && !record.view_store.current().issued.covers(&certificate) {
+        let mut waiting = record.waiting();
+        // It replaces a first use, which knows nothing of the holder.
+        if !waiting.get(&certificate.digest).is_some_and(|known| known.completes(&certificate)) {
+            waiting.insert(certificate.digest.clone(), certificate);
         }
+        return Ok(());
     }
     // A note that stays does no harm, because it is on record or has expired.
     note.iter().for_each(|path| drop(fs::remove_file(path)));

@@ -66,6 +66,13 @@ pub struct IssuedCredential {
 }
 
 impl IssuedCredential {
+    /// Whether this names the holder that `recorded`, its row, lacks. A client can present a node's operator
+    /// certificate to another node before the holder records it.
+    #[must_use]
+    pub const fn completes(&self, recorded: &Self) -> bool {
+        self.holder != 0 && recorded.holder == 0
+    }
+
     /// The start of the digest. It tells recorded credentials apart, but does not prove that one is on record.
     #[must_use]
     pub fn short_id(&self) -> u64 {
@@ -135,7 +142,7 @@ pub enum IssuedAction {
     Due(DeadlinePassed),
 }
 
-/// Adds credentials to the record, and deletes expired ones. Those on record already stay unchanged.
+/// Adds credentials to the record, and deletes expired ones. Those on record can only gain a holder.
 #[derive(Clone, PartialEq, Eq, Message)]
 pub struct RecordCredentials {
     /// The credentials.

@@ -70,6 +70,21 @@ fn credentials_are_recorded_once_and_deleted_when_both_clocks_say_that_they_expi
 }
 
 #[test]
+fn a_certificate_gains_its_holder_whichever_node_records_it_first() {
+    let (first_use, own) = ((CredentialKind::FirstUse, 0), (CredentialKind::Operator, 1));
+    for order in [[first_use, own], [own, first_use], [own, (CredentialKind::Operator, 2)]] {
+        let mut world = World::of_level(4);
+        for (kind, holder) in order {
+            let (digest, kind) = (vec![1; 32].into(), kind.into());
+            let one = IssuedCredential { digest, kind, holder, expires_ms: u64::MAX, ..IssuedCredential::default() };
+            assert!(world.changes(IssuedAction::Record(RecordCredentials { credentials: vec![one], clock_ms: 0 })));
+        }
+        let rows: Vec<_> = world.state.issued.iter().map(|row| (row.kind(), row.holder)).collect();
+        assert_eq!((rows, world.issued().long_lived_count), (vec![own], 1));
+    }
+}
+
+#[test]
 fn an_upgrade_opens_the_first_use_window_and_the_operator_or_a_removal_closes_it() {
     assert_eq!(World::with_two_nodes(4).issued().first_use_before_ms, 0);
     for is_removal in [false, true] {
