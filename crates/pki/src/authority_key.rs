@@ -173,12 +173,11 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn only_a_signer_that_the_cluster_is_leaving_may_fail() {
+    fn only_the_signer_of_a_ca_with_a_successor_may_fail() {
         let ((mut set, _), down) = (external_set("ca"), Error::Signer(String::new()));
         let old = set.active(NOW).unwrap();
-        set.add(&external_set("second").0.active(NOW).unwrap());
         assert!(!set.can_do_without(&old, &down));
-        set.add(&authority("local"));
+        set.add(&external_set("second").0.active(NOW).unwrap());
         assert!(set.can_do_without(&old, &down) && !set.can_do_without(&old, &Error::KeyMismatch));
     }
 }

@@ -63,12 +63,11 @@ impl AuthoritySet {
         self.own.iter().map(move |(certificate, key)| (certificate.as_str(), external(key)))
     }
 
-    /// Whether `error` comes from a signer that the newest CA does not use. Such a signer may be lost for good, so it
-    /// must not hold up the move away from it.
+    /// Whether `error` comes from the signer of a CA that has a successor. That signer, or its key, may be lost for
+    /// good, so it must not hold up the move away from it.
     #[must_use]
     pub fn can_do_without(&self, authority: &Authority, error: &Error) -> bool {
-        let newest = self.external_keys().next().and_then(|(_, key)| key).map(|key| key.provider);
-        matches!(error, Error::Signer(_)) && authority.external_key().map(|key| &key.provider) != newest.as_ref()
+        matches!(error, Error::Signer(_)) && self.certificates().next() != Some(authority.certificate_pem())
     }
 
     /// Returns the bundle that clients trust and are verified with.

@@ -121,12 +121,21 @@ async fn restore_and_leave(backup: &TestBackup, peer: &Peer) -> Outcome {
     )?;
     await_problem(&nodes, None).await?;
 
+    // The signer is lost after it has made the next CA, and before the node has stored that CA.
+    let obstacle = nodes.node(1)?.pki().join("authority.key.next");
+    fs::create_dir(&obstacle)?;
+    rotation(nodes.node(1)?, "start ca --wait 0")?;
+    status_when(&nodes.client(1).await?, "the CA is prepared", |it| {
+        it.awaited_nodes.iter().any(|node| node.problem.contains("tls.folder"))
+    })
+    .await?;
+    nodes.node_mut(1)?.terminate()?;
     fs::remove_file(peer.path("credentials"))?;
-    nodes.node_mut(1)?.restart()?;
+    fs::remove_dir(&obstacle)?;
+    nodes.node_mut(1)?.start_again()?;
     let (node, client) = (nodes.node(1)?, nodes.client(1).await?);
-    rotation(node, "start ca --wait 0")?;
     status_when(&client, "the rotation waits", |it| {
-        it.awaited_nodes.iter().any(|node| node.problem.contains("signer"))
+        it.awaited_nodes.iter().any(|node| node.problem.contains("signer `external`"))
     })
     .await?;
     rotation(node, "start ca --signer local")?;

@@ -26,7 +26,11 @@ pub(super) fn begin(state: &mut IssuedState, now_ms: u64) {
     state.first_use_before_ms = 0;
     let first =
         Exposure { since_ms: now_ms, deadline_ms: days_after(now_ms, EXPOSED_KEYS_DAYS), ..Exposure::default() };
-    let exposure = state.exposure.get_or_insert(first);
+    leave_time(state.exposure.get_or_insert(first), now_ms);
+}
+
+/// Leaves clients time to get certificates from a CA that is about to be created.
+pub(super) fn leave_time(exposure: &mut Exposure, now_ms: u64) {
     exposure.deadline_ms = exposure.deadline_ms.max(days_after(now_ms, EXPOSED_KEYS_LEAST_DAYS));
     exposure.due_nodes.clear();
 }

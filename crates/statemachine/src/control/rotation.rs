@@ -4,7 +4,7 @@
 use bascule_model::fault::{Fault, Kind};
 
 use crate::codec::control::rotation::{
-    Rotate, RotationAction, RotationReport, RotationScope, RotationState, RotationStep, StepPreparation,
+    MoveKeys, Rotate, RotationAction, RotationReport, RotationScope, RotationState, RotationStep, StepPreparation,
 };
 use crate::codec::control::rows::NodeRow;
 use crate::codec::control::{ChangeNode, NodeState};
@@ -19,12 +19,7 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
     membership::require_cluster_account(ctx)?;
     let mut state = ctx.meta.rotation.take().unwrap_or_default();
     match rotate.action.as_ref().ok_or(Error::NewerCommand)? {
-        // Otherwise a signer that cannot create the key would hold up this rotation, and every later one, for ever.
-        RotationAction::Move(to) if lacks_authority(&state) && !to.root_key => {
-            state.signer.clone_from(&to.signer);
-            begin_step(ctx, &mut state);
-        }
-        RotationAction::Start(_) | RotationAction::Retire(_) | RotationAction::Move(_) if state.step().is_some() => {
+        RotationAction::Start(_) | RotationAction::Retire(_) if state.step().is_some() => {
             return Err(refuse(ctx, "is still rotating its keys: see `bascule cluster rotation status`."));
         }
         RotationAction::Retire(step_at) if *step_at != state.step_at => {
@@ -35,11 +30,7 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
         }
         RotationAction::DestroyRootKeys(_) => start(ctx, &mut state, vec![RotationStep::DestroyRootKeys], 0),
         RotationAction::Start(scope) => start(ctx, &mut state, steps(*scope), 0),
-        RotationAction::Move(to) => {
-            state.signer.clone_from(&to.signer);
-            let scope = RotationScope { root_key: to.root_key, authority: true, node_certificates: true };
-            start(ctx, &mut state, steps(scope), 0);
-        }
+        RotationAction::Move(to) => move_keys(ctx, &mut state, to),
         RotationAction::Retire(_) => start(ctx, &mut state, vec![RotationStep::Retire], 0),
         RotationAction::Prepare(prepared) => prepare(ctx, &mut state, prepared)?,
         RotationAction::Report(report) => record(ctx, &mut state, report)?,
@@ -48,9 +39,27 @@ pub(super) fn apply(ctx: &mut CommandContext<'_, '_>, rotate: &Rotate) -> Result
     Ok(CommandSuccess::default())
 }
 
-/// Whether a rotation waits for its new CA to be created.
-fn lacks_authority(state: &RotationState) -> bool {
-    state.step() == Some(RotationStep::DistributeAuthority) && state.prepared.is_none()
+/// Chooses the signer and rotates the CA. This replaces a running rotation, because most steps need a signature, so a
+/// lost signer would hold up that rotation and every later one for ever.
+fn move_keys(ctx: &mut CommandContext<'_, '_>, state: &mut RotationState, to: &MoveKeys) {
+    state.signer.clone_from(&to.signer);
+    // A retirement needs the signer too. It is dropped, and not repeated at once, since it would end one more CA.
+    if state.step() == Some(RotationStep::Retire) {
+        let exposed = ctx.meta.issued.as_mut().and_then(|issued| issued.exposure.as_mut());
+        exposed.into_iter().for_each(|exposed| exposure::leave_time(exposed, ctx.now_ms));
+    }
+    let unfinished = must_finish(state).filter(|step| *step != RotationStep::Retire);
+    let root_key = to.root_key || state.steps().any(|step| step == RotationStep::ReplaceDataKeys);
+    let next = steps(RotationScope { root_key, authority: true, node_certificates: true });
+    let removed_node = if state.step().is_some() { state.removed_node } else { 0 };
+    start(ctx, state, unfinished.into_iter().chain(next).collect(), removed_node);
+}
+
+/// Returns the current step if, without its end, the nodes would differ in which keys they use and accept.
+fn must_finish(state: &RotationState) -> Option<RotationStep> {
+    state.step().filter(|step| {
+        matches!(step, RotationStep::ActivateRootKey | RotationStep::Retire | RotationStep::DestroyRootKeys)
+    })
 }
 
 /// Changes a node's state. A removal rotates everything, and replaces a running rotation, whose keys the node may have.
@@ -69,10 +78,7 @@ pub(super) fn change_node(
     if was_member && change.state() == NodeState::Gone && ctx.has(Feature::Rotation) {
         let mut state = ctx.meta.rotation.take().unwrap_or_default();
         state.reports.retain(|report| report.node != change.node);
-        // These steps must finish, or the nodes would differ in which keys they use and accept.
-        let unfinished = state.step().filter(|step| {
-            matches!(step, RotationStep::ActivateRootKey | RotationStep::Retire | RotationStep::DestroyRootKeys)
-        });
+        let unfinished = must_finish(&state);
         let everything = steps(RotationScope { root_key: true, authority: true, node_certificates: true });
         start(ctx, &mut state, unfinished.into_iter().chain(everything).collect(), change.node);
         ctx.meta.rotation = Some(state);

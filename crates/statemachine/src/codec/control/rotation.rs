@@ -182,7 +182,7 @@ pub enum RotationAction {
     /// Records a node's report, and begins the next step if no member is awaited.
     #[prost(message, tag = "4")]
     Report(RotationReport),
-    /// Chooses the signer, and starts a rotation of the CA.
+    /// Chooses the signer, and starts a rotation of the CA in place of any running one.
     #[prost(message, tag = "200")]
     Move(MoveKeys),
 }

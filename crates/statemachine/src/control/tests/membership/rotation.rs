@@ -44,20 +44,30 @@ fn preparation(step_at: u64, file: &str) -> RotationAction {
     RotationAction::Prepare(StepPreparation { step_at, file: file.to_owned(), wrapped: Bytes::new() })
 }
 
+fn move_to(signer: &str) -> RotationAction {
+    RotationAction::Move(MoveKeys { signer: signer.to_owned(), root_key: false })
+}
+
 #[test]
-fn the_signer_can_be_changed_until_the_new_ca_exists_and_outlasts_a_removal() {
-    let to = |signer: &str| RotationAction::Move(MoveKeys { signer: signer.to_owned(), root_key: false });
-    let mut world = World::with_two_nodes(4);
-    assert!(world.accepts(to("broken")));
-    let first = world.rotation();
-    assert!(world.accepts(to("vault")) && !world.accepts(preparation(first.step_at, "a")));
-    let second = world.rotation();
-    assert_eq!((second.steps, second.signer.as_str()), (first.steps, "vault"));
-    assert!(world.accepts(preparation(second.step_at, "b")) && !world.accepts(to("")));
-    world.remove_node(2);
-    assert_eq!(world.rotation().signer, "vault");
-    assert!(world.accepts(to("")));
-    assert!(world.rotation().steps().any(|step| step == RotationStep::ActivateRootKey));
+fn the_signer_can_be_changed_in_every_step_and_the_work_of_a_removal_is_still_done() {
+    use RotationStep::{ActivateRootKey, DistributeAuthority, ReplaceDataKeys};
+    for finished in 0..8 {
+        let mut world = World::with_two_nodes(4);
+        assert!(world.accepts(move_to("lost")));
+        world.remove_node(2);
+        for _ in 0..finished {
+            let at = world.rotation().step_at;
+            assert!(world.finish_step(1, at));
+        }
+        let before = world.rotation();
+        assert!(before.signer == "lost" && world.accepts(preparation(before.step_at, "a")));
+        assert!(world.accepts(move_to("")) && !world.accepts(preparation(before.step_at, "b")));
+        let after = world.rotation();
+        let first = before.step().filter(|step| *step == ActivateRootKey).or(Some(DistributeAuthority));
+        assert_eq!((after.step(), after.signer.as_str(), after.removed_node), (first, "", 2));
+        assert_eq!(after.steps().any(|step| step == ReplaceDataKeys), finished < 7);
+        assert!(after.prepared.is_none() && after.transfer_files == ["a"]);
+    }
 }
 
 #[test]

@@ -142,3 +142,18 @@ fn a_further_removal_keeps_the_deadline_if_a_week_is_left_and_outlasts_a_running
     world.finish_steps(9, &[1]);
     assert_eq!(world.deadline_ms(), extended);
 }
+
+#[test]
+fn a_change_of_the_signer_stops_a_retirement_and_the_deadline_comes_again() {
+    let mut world = World::with_two_nodes(4);
+    world.remove_node(2);
+    world.finish_steps(8, &[1]);
+    world.wait(31 * DAY_MS);
+    let first = world.deadline_ms();
+    assert_eq!(world.report_due(1, first), Some(RotationStep::Retire));
+    assert!(world.accepts(move_to("")));
+    let second = world.now_ms() + 7 * DAY_MS;
+    world.finish_steps(5, &[1]);
+    assert_eq!((world.rotation().step(), world.deadline_ms()), (None, second));
+    assert_eq!(world.report_due(1, second), Some(RotationStep::Retire));
+}
