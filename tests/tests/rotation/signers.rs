@@ -108,6 +108,29 @@ async fn outlast_an_outage_and_join(nodes: &mut Nodes, peer: &Peer) -> Outcome {
     Ok(())
 }
 
+/// Node 2 and the signer are lost together.
+async fn recover_without_the_signer(mut nodes: Nodes, peer: &Peer) -> Outcome {
+    for number in [1, 2] {
+        nodes.node_mut(number)?.kill9()?;
+    }
+    fs::rename(peer.path("credentials"), peer.path("away"))?;
+    let config = nodes.node(1)?.home().join("node.toml").display().to_string();
+    for more in [&[][..], &["--yes"][..]] {
+        let said = nodes.basculed(1, &[&["recover", "--config", config.as_str()][..], more].concat())?;
+        ensure!(said.code == Some(0) && said.output.contains("signer `external`"), "{said:?}");
+    }
+    nodes.node_mut(1)?.start_again()?;
+    status_when(&nodes.client(1).await?, "the key of role tokens is to be replaced", |it| {
+        it.awaited_nodes.iter().any(|node| node.problem.contains("key of role tokens"))
+    })
+    .await?;
+    let node = nodes.node(1)?;
+    rotation(node, "start ca --signer local")?;
+    let status = rotation(node, "retire --yes --force")?;
+    ensure!(signers(&status["Authorities"]) == [None] && signers(&cli(node, "role-token describe")?["Keys"]) == [None]);
+    Ok(fs::rename(peer.path("away"), peer.path("credentials"))?)
+}
+
 /// The restored cluster moves its new CA to the signer, and leaves that signer after it is lost.
 async fn restore_and_leave(backup: &TestBackup, peer: &Peer) -> Outcome {
     let mut nodes = Nodes::restore(&plan(peer), backup)?;
@@ -158,6 +181,7 @@ async fn with_signer(kind: Kind) -> Outcome {
     move_and_sign_tokens(&nodes).await?;
     let backup = TestBackup::create(nodes.node(1)?, &peer.home.path().join("backup"))?;
     outlast_an_outage_and_join(&mut nodes, &peer).await?;
+    recover_without_the_signer(nodes, &peer).await?;
     restore_and_leave(&backup, &peer).await
 }
 

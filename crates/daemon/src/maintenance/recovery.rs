@@ -40,7 +40,7 @@ pub fn run(settings: &Settings, is_confirmed: bool) -> Result<String, Error> {
     removal::check(folder.path()).map_err(|error| refused(error.chain()))?;
     check_user(folder.path())?;
     let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
-    CertIssuer::open(&settings.tls, &System, &System).and_then(|issuer| issuer.check_signer()).map_err(|error| {
+    let issuer = CertIssuer::open(&settings.tls, &System, &System).map_err(|error| {
         refused(format!("it must replace the cluster CA, but {}", error.with_file_advice(". Put `authority.key` back")))
     })?;
     let mut report = match unfinished(folder.path())? {
@@ -62,11 +62,17 @@ pub fn run(settings: &Settings, is_confirmed: bool) -> Result<String, Error> {
         let path = folder.path().join(UNFINISHED);
         let stored = data_dir::replace(&path, &path.with_extension("next"), render(&report).as_bytes());
         stored.map_err(file("written", &path))?;
-        rewrite::rewrite(settings, (&folder, &identity), &report, &env).map_err(|error| Error::Recovery {
-            why: format!("the recovery is not finished: {}. Fix the cause, and run the command again", error.chain()),
-        })?;
+        report.signer_problem =
+            rewrite::rewrite(settings, (&folder, &identity), &report, &env).map_err(|error| Error::Recovery {
+                why: format!(
+                    "the recovery is not finished: {}. Fix the cause, and run the command again",
+                    error.chain()
+                ),
+            })?;
         fs::remove_file(&path).and_then(|()| data_dir::sync_parent(&path)).map_err(file("removed", &path))?;
         report.recovered = true;
+    } else {
+        report.signer_problem = issuer.check_signer().err().map(|error| error.chain());
     }
     Ok(render(&report))
 }

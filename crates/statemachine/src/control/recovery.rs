@@ -31,6 +31,8 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
     let changed_at = ControlIndex::new(incarnation, log_index).ok_or(Error::Exhausted)?.0;
     let gone_before: Vec<u64> =
         state::nodes(rows)?.iter().filter(|row| row.state() == NodeState::Gone).map(|row| row.id).collect();
+    let others = state::nodes(rows)?.into_iter().map(|row| row.id).filter(|id| *id != survivor.0);
+    let last_lost = others.max_by_key(|id| (!gone_before.contains(id), *id)).unwrap_or(0);
     for row in state::nodes(rows)? {
         let wanted = if row.id == survivor.0 { NodeState::Active } else { NodeState::Gone };
         if row.state() != wanted {
@@ -69,6 +71,8 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
         Box::new(RotationState {
             steps: steps.into_iter().map(i32::from).collect(),
             step_at: changed_at,
+            // As after a removal, the nodes then replace the key of role tokens too.
+            removed_node: last_lost,
             started_ms: now.0,
             transfer_files: meta.rotation.as_ref().map(|last| last.transfer_files.clone()).unwrap_or_default(),
             signer: meta.rotation.as_ref().map(|last| last.signer.clone()).unwrap_or_default(),
@@ -108,7 +112,7 @@ mod tests {
             assert_eq!(state::assignments(&rows).unwrap()[0].assignment, Some(alone));
             assert_eq!(rows.get(&state::join_token_key("token")), Ok(None));
             let rotation = state::meta(&rows).unwrap().unwrap().rotation.unwrap_or_default();
-            assert_eq!(rotation.step(), first_step);
+            assert_eq!((rotation.step(), rotation.removed_node), (first_step, first_step.map_or(0, |_| 3)));
             assert!(rotation.steps().all(|step| step != RotationStep::Retire));
         }
     }

@@ -50,7 +50,14 @@ pub fn run(it: &Recover, variable: &EnvLookup) -> Result<CliOutcome, Error> {
         let next = OutputBlock::Line("nothing was changed: add `--yes` to proceed; this cannot be undone".to_owned());
         (format!("node {node} would become the cluster's only member; to be removed permanently: {removed}"), next)
     };
-    let parts = [OutputBlock::Line(first)].into_iter().chain(incomplete_groups(&report.groups)).chain([last]);
+    let signer = report.signer_problem.as_ref().map(|why| {
+        OutputBlock::Line(format!(
+            "warning: {why}. A recovery without the signer puts the key of the new CA on this node \
+             (docs/security/signer.md#after-a-restore-or-recovery)"
+        ))
+    });
+    let groups = incomplete_groups(&report.groups);
+    let parts = [OutputBlock::Line(first)].into_iter().chain(groups).chain(signer).chain([last]);
     Ok(CliOutcome::done(CommandOutput::new(parts.collect(), Record::of(&report))))
 }
 

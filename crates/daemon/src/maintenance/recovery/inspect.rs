@@ -65,6 +65,7 @@ pub fn inspect(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Resul
         groups.push(incomplete::describe(node, group, &replicas.end(group).map_err(unreadable(group))?, &view));
     }
     let report = RecoveryReport {
+        signer_problem: None,
         cluster_id: identity.cluster.to_string(),
         node_id: node.0,
         removed_node_ids: others.iter().map(|other| other.0).collect(),

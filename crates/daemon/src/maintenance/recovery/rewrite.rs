@@ -24,21 +24,22 @@ use crate::process::error::{Error, file};
 use crate::process::system::Env;
 use crate::trust::certificates::CertIssuer;
 
-/// Takes over all groups and replaces the CA for peers, between two audit records.
+/// Takes over all groups and replaces the CA for peers, between two audit records. Returns why the signer could not
+/// be used, if so.
 pub fn rewrite(
     settings: &Settings,
     (folder, identity): (&DataDir, &NodeIdentity),
     report: &RecoveryReport,
     env: &Env,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let root = RootKeys::load(&settings.root_key, folder.path(), settings.seal(), Arc::clone(&env.entropy))?;
     let request_id = new_id(env)?;
     with_node(settings, (folder, identity), &root, async |node| {
         record(node, identity, report, request_id, true).await?;
         take_over(settings, identity, report, node).await.map_err(|error| Error::Disk { why: error.to_string() })?;
-        replace_peer_authority(settings, identity, env)?;
+        let signer_problem = replace_peer_authority(settings, identity, env)?;
         peer_addresses::write(folder.path(), &PeerAddresses::new()).map_err(file("written", folder.path()))?;
-        record(node, identity, report, request_id, false).await
+        record(node, identity, report, request_id, false).await.map(|()| signer_problem)
     })
 }
 
@@ -78,12 +79,20 @@ async fn take_over(
 
 /// From now on, peers need a certificate from a new CA, and clients keep theirs. Removing the known members is not
 /// enough: the lost nodes may have admitted others, or may still do so.
-fn replace_peer_authority(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<(), Error> {
+///
+/// The signer may be lost together with the nodes. The node then holds the new key, as after a restore.
+fn replace_peer_authority(settings: &Settings, identity: &NodeIdentity, env: &Env) -> Result<Option<String>, Error> {
     let issuer = || CertIssuer::open(&settings.tls, &*env.clock, &*env.entropy);
-    let successor = issuer()?.generate_successor(identity.cluster, issuer()?.signer())?;
-    issuer()?.add_successor(successor.as_bytes())?;
-    issuer()?.reissue(&settings.tls, identity.cluster, identity.node)?;
-    issuer()?.restrict_peers()
+    let replace_at = |signer: &str| {
+        let successor = issuer()?.generate_successor(identity.cluster, signer)?;
+        issuer()?.add_successor(successor.as_bytes())?;
+        issuer()?.reissue(&settings.tls, identity.cluster, identity.node)?;
+        issuer()?.restrict_peers()
+    };
+    match replace_at(issuer()?.signer()) {
+        Err(error) if error.is_of_signer() => replace_at("").map(|()| Some(error.chain())),
+        replaced => replaced.map(|()| None),
+    }
 }
 
 async fn record(

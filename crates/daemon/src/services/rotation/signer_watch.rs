@@ -74,8 +74,8 @@ impl SignerWatch {
                 "cannot sign, so it issues and renews no certificates or role tokens: {why} (docs/security/signer.md)"
             ),
             _ if is_elsewhere && !state.signer.is_empty() && state.step().is_none() => format!(
-                "has a CA whose key is not at the signer `{}`, as after a restore: run `bascule cluster rotation start \
-                 ca`, and retire the old keys",
+                "has a CA whose key is not at the signer `{}`, as after a restore or recovery: run `bascule cluster \
+                 rotation start ca`, and retire the old keys",
                 state.signer
             ),
             _ => String::new(),
