@@ -5,10 +5,11 @@ use std::path::Path;
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::backup::TestBackup;
+use bascule_tests::chance::now_s;
 use bascule_tests::daemon::Daemon;
 use bascule_tests::nodes::{FORM_LIMIT, Nodes, Plan, Ways};
 use bascule_tests::wait::until;
-use bascule_tests::{Outcome, command, skip};
+use bascule_tests::{Outcome, another_day, command, skip};
 use serde_json::{Value, json};
 
 use super::commands::{ensure_refused, issue, read, rotation, status_when, words};
@@ -198,4 +199,34 @@ async fn aws_kms() -> Outcome {
 #[tokio::test(flavor = "multi_thread")]
 async fn pkcs11() -> Outcome {
     with_signer(Kind::Hsm).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_list_that_an_earlier_signer_cannot_renew_is_reported_and_tried_again() -> Outcome {
+    const DAY_S: i64 = 86_400;
+    let Some(peer) = Peer::start(Kind::Hsm, "signers").await? else { return Ok(()) };
+    let mut nodes = Nodes::first(&plan(&peer))?;
+    rotation(nodes.node(1)?, &format!("start ca --signer {NAME}"))?;
+    let lost = issue(&nodes, "lost", "lost")?.with_file_name("client.pem");
+    cli(nodes.node(1)?, &format!("certificate revoke {}", lost.display()))?;
+    until("the list exists", FORM_LIMIT, async || Ok(read(nodes.node(1)?, "pki/revoked.pem").ok())).await?;
+    rotation(nodes.node(1)?, "start ca --signer local")?;
+
+    let home = nodes.home().to_owned();
+    let node = nodes.node_mut(1)?;
+    node.terminate()?;
+    fs::rename(peer.path("credentials"), peer.path("away"))?;
+    *node.options_mut() = another_day::shifted(node.options_mut().clone(), &home, 16 * DAY_S)?;
+    node.start_again()?;
+    let renewed = || -> Outcome<Vec<bool>> {
+        let periods = bascule_pki::inventory::crl_periods(&read(node, "pki/revoked.pem")?)?;
+        Ok(periods.into_iter().map(|(issued, _)| issued > now_s() + DAY_S).collect())
+    };
+    until("the failure is logged", FORM_LIMIT, async || {
+        Ok(fs::read_to_string(node.log_path())?.contains("the list cannot be signed").then_some(()))
+    })
+    .await?;
+    ensure!(renewed()? == [true, false, true]);
+    fs::rename(peer.path("away"), peer.path("credentials"))?;
+    until("all lists are renewed", FORM_LIMIT, async || Ok((renewed()? == [true; 3]).then_some(()))).await
 }

@@ -149,16 +149,27 @@ impl CertIssuer<'_> {
         // Each CA signs the same entries, because with `tls.crls` every CA needs a list.
         let path = own_crl(&self.folder);
         let earlier = read_optional(&path)?;
+        // If only the list of an earlier CA is due, its signer has failed before. Another failure must be reported.
+        let is_newest_due =
+            inventory::parse_crl(&earlier).is_ok_and(|it| now_unix_s(self.clock) >= due(it.until_unix_s));
+        let may_keep = added > 0 || sign == SignMode::Always || is_newest_due;
         let sign = |authority: &Authority| match authority.revocation_list(&revoked, number.saturating_add(1), span) {
-            Err(error) if self.all.can_do_without(authority, &error) => {
+            Err(error) if may_keep && self.all.can_do_without(authority, &error) => {
                 Ok(inventory::crl_of(&earlier, authority.certificate_pem()).unwrap_or_default().to_owned())
             }
             signed => signed,
         };
-        let pem = self.all.valid(now_unix_s(self.clock)).iter().map(sign).collect::<Result<String, _>>()?;
+        // The oldest signs first, so that a retry that fails costs no signature at a signer that works.
+        let lists = self.all.valid(now_unix_s(self.clock)).iter().rev().map(sign).collect::<Result<Vec<_>, _>>()?;
+        let pem: String = lists.into_iter().rev().collect();
         data_dir::replace(&path, &staging_path(&path), pem.as_bytes()).map_err(file("written", &path))?;
-        Ok(Some(CrlState { added, serials, due_unix_s: due(span.not_after_unix_s) }))
+        Ok(Some(CrlState { added, serials, due_unix_s: due(first_expiry(&pem)?) }))
     }
+}
+
+/// Returns when the first of the CAs' lists expires.
+fn first_expiry(lists: &str) -> Result<i64, Error> {
+    Ok(inventory::crl_periods(lists)?.into_iter().map(|(_, until_unix_s)| until_unix_s).min().unwrap_or(0))
 }
 
 /// Returns when a list that expires at `until_unix_s` is due to be re-signed.
@@ -183,14 +194,15 @@ fn lock(folder: &Path) -> Result<File, Error> {
     }
 }
 
-/// Reads the current revocation list, or returns `None` if nothing was ever revoked.
+/// Reads the current revocation list, or returns `None` if nothing was ever revoked. The entries are the newest CA's,
+/// and the expiry is the earliest of any CA's list.
 ///
 /// # Errors
 /// Fails if the list is unreadable or invalid. Treating it as empty would lose revocations on the next write.
 pub fn read(folder: &Path) -> Result<Option<CrlInfo>, Error> {
     let path = own_crl(folder);
     match bascule_pki::pem::read(&path) {
-        Ok(text) => Ok(Some(inventory::parse_crl(&text)?)),
+        Ok(text) => Ok(Some(CrlInfo { until_unix_s: first_expiry(&text)?, ..inventory::parse_crl(&text)? })),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         Err(error) => Err(file("read", &path)(error)),
     }

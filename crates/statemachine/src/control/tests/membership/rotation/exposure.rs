@@ -79,7 +79,7 @@ fn a_certificate_gains_its_holder_whichever_node_records_it_first() {
             let one = IssuedCredential { digest, kind, holder, expires_ms: u64::MAX, ..IssuedCredential::default() };
             assert!(world.changes(IssuedAction::Record(RecordCredentials { credentials: vec![one], clock_ms: 0 })));
         }
-        let rows: Vec<_> = world.state.issued.iter().map(|row| (row.kind(), row.holder)).collect();
+        let rows: Vec<_> = world.state.issued.values().map(|row| (row.kind(), row.holder)).collect();
         assert_eq!((rows, world.issued().long_lived_count), (vec![own], 1));
     }
 }
