@@ -29,9 +29,9 @@ pub struct TlsPeer {
     pub dns: Vec<String>,
     /// The names of a role certificate, and the SHA-256 of its public key.
     pub role: Option<Box<(RoleNames, [u8; 32])>>,
-    uris: Vec<String>,
+    uris: Box<[String]>,
     issuer: Vec<u8>,
-    issuers_above: Vec<Vec<u8>>,
+    issuers_above: Box<[Vec<u8>]>,
     chain: Arc<[CertificateDer<'static>]>,
     chain_until_unix_s: i64,
     // Shared by all clones, because a successful recheck applies to the whole connection.
@@ -45,7 +45,7 @@ impl TlsPeer {
     /// Fails with [`Error::NotOneUri`] unless the leaf has exactly one URI, or [`Error::BadSpiffe`] if that URI is not
     /// a SPIFFE ID.
     pub fn spiffe(&self) -> Result<SpiffeId, Error> {
-        match self.uris.as_slice() {
+        match &*self.uris {
             [only] => SpiffeId::parse(only),
             several => Err(Error::NotOneUri { found: several.len() }),
         }
@@ -91,9 +91,9 @@ impl TlsPeer {
                 .map(|names| key_sha256(leaf).map(|key| Box::new((names, key))))
                 .transpose()?,
             dns: info.dns,
-            uris: info.uris,
+            uris: info.uris.into(),
             issuer: inventory::issuer_and_serial(leaf)?.0,
-            issuers_above,
+            issuers_above: issuers_above.into(),
             chain: chain.iter().map(|der| der.clone().into_owned()).collect(),
             chain_until_unix_s: until,
             generation: Arc::new(AtomicU64::new(generation)),
@@ -108,7 +108,7 @@ impl TlsPeer {
     /// Returns the DER-encoded issuer names of the leaf and the intermediates. The trusted CA is among them, even if
     /// the leaf names an intermediate.
     pub fn issuers(&self) -> impl Iterator<Item = &[u8]> {
-        std::iter::once(&self.issuer).chain(&self.issuers_above).map(Vec::as_slice)
+        std::iter::once(&self.issuer).chain(self.issuers_above.iter()).map(Vec::as_slice)
     }
 
     /// Returns the leaf's issuer, serial number and first name.

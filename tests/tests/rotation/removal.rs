@@ -37,7 +37,7 @@ use super::commands::{ensure_refused, read, rotation, status_when, words};
 const DAY_S: i64 = 86_400;
 
 fn plan(nodes: u32) -> Plan {
-    let plan = Plan { ways: Ways::Straight, groups: 1, ..Plan::zones(nodes) }.set("listen.aws=127.0.0.1:0");
+    let plan = Plan { ways: Ways::Straight, groups: 2, ..Plan::zones(nodes) }.set("listen.aws=127.0.0.1:0");
     plan.set("raft.heartbeat_ms=500").set("raft.election_min_ms=2000").set("raft.election_max_ms=3000")
 }
 
@@ -216,6 +216,10 @@ async fn exposed_keys_are_retired_at_a_deadline_that_is_postponed_on_the_record(
     let mut nodes = Nodes::form(&plan(2)).await?;
     let postpone = |days| format!("postpone --days {days} --reason audit");
     ensure_refused(&command::run(nodes.node(2)?, &words(&postpone(40)))?, "no retirement to postpone")?;
+    wait::until("node 2 is active, so that node 1 may leave", FORM_LIMIT, async || {
+        Ok(command::run_json(nodes.node(2)?, &["cluster", "remove", "1"]).ok())
+    })
+    .await?;
     command::run_json(nodes.node(2)?, &["cluster", "remove", "1", "--yes", "--wait", "120"])?;
     let status = rotation(nodes.node(2)?, "status --wait 120")?;
     let own = listed(&nodes.node(2)?.context_path(), &nodes.context(2)?).await?;

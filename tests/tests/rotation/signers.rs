@@ -73,7 +73,8 @@ async fn move_and_sign_tokens(nodes: &Nodes) -> Outcome {
 
     let status = rotation(node, "retire --yes --force")?;
     ensure!(signers(&status["Authorities"]) == [Some(NAME)], "{status}");
-    ensure!(private_keys(node.home())? == ["node.key", "operator.key", "server.key"]);
+    // The test's webhook receiver keeps its key there too.
+    assert_eq!(private_keys(node.home())?, ["node.key", "operator.key", "receiver.key", "server.key"]);
     let client = nodes.client(1).await?;
     for next in ["role-token describe", "role-token rotate-key --revoke --algorithm RS256"] {
         let keys = cli(node, next)?["Keys"].clone();

@@ -338,7 +338,7 @@ fn folder_key_and_port_problems_are_reported() {
         node.folder.holder = LockHolder::Unlocked;
         node.ports.iter_mut().for_each(|port| port.tried = BindResult::Free);
     };
-    let rows: [(Check, CheckStatus, &str, Change); 35] = [
+    let rows: [(Check, CheckStatus, &str, Change); 36] = [
         (Check::GrpcPort, Skipped, "lacks permission to check", |node| {
             node.folder.state = DataDirState::Inaccessible("no".to_owned())
         }),

@@ -44,7 +44,7 @@ impl World {
 
 #[test]
 fn credentials_are_recorded_once_and_deleted_when_both_clocks_say_that_they_expired() {
-    let mut world = World::of_level(4);
+    let mut world = World::with_two_nodes(4);
     let soon = world.now_ms() + DAY_MS;
     let record = |all: &[(u8, usize, CredentialKind, u64)], clock_ms| {
         let one = |&(byte, length, kind, expires_ms): &(u8, usize, CredentialKind, u64)| IssuedCredential {
