@@ -106,6 +106,7 @@ async fn check_and_doctor_try_the_settings() -> Outcome {
     for settings in [
         format!("node.data={at}/missing"),
         format!("keys.root={at}/missing"),
+        format!("tls.crls={config}"),
         format!("keys.root={}/keys/root.key", other.path().display()),
     ] {
         ensure!(run(&["check"], &settings)?.0 == Some(78), "{settings}");

@@ -128,10 +128,12 @@ fn outbound(settings: &Settings, env: &Env, spawn: &Arc<dyn Spawn>) -> Result<()
 /// The node's own certificate is left out, because a start renews it, and its key may be sealed.
 fn provided_certificate(settings: &Settings) -> Result<(), Error> {
     let (tls, env) = (&settings.tls, env());
-    if tls.certificate.starts_with(&tls.folder) || tls.key.starts_with(&tls.folder) {
+    if !tls.external_server {
         for path in &tls.crls {
             let periods = inventory::crl_periods(&pem::read(path).map_err(file("read", path))?);
-            periods.map_err(|error| file("read", path)(std::io::Error::other(error)))?;
+            if periods.map_err(|error| file("read", path)(std::io::Error::other(error)))?.is_empty() {
+                return Err(file("read", path)(std::io::Error::other("it has no revocation list in PEM form")));
+            }
         }
         return pem::read(&tls.authorities).map(drop).map_err(file("read", &tls.authorities));
     }

@@ -75,6 +75,9 @@ pub enum FileError {
         "it is damaged: the record at byte {0} was changed, moved or taken from another backup. Use another copy, or restore the rest with `--skip-damaged`"
     )]
     Damaged(u64),
+    /// The first record fails authentication, so nothing proves the header.
+    #[error("it is damaged: the record at byte {0} is its first, which cannot be skipped. Use another copy")]
+    DamagedStart(u64),
     /// The file ends early.
     #[error(
         "it is truncated: the record at byte {0} is incomplete or missing. Use another copy, or restore the rest with `--skip-damaged`"
@@ -252,7 +255,10 @@ impl<R: Read> BackupReader<R> {
             position,
             first_record: None,
         };
-        reader.first_record = Some(reader.read_record()?);
+        reader.first_record = Some(reader.read_record().map_err(|error| match error {
+            FileError::Damaged(at) => FileError::DamagedStart(at),
+            other => other,
+        })?);
         if reader.backup.feature_level > level::HIGHEST {
             return Err(FileError::Newer(reader.backup.build));
         }

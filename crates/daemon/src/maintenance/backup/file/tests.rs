@@ -75,7 +75,7 @@ fn a_changed_header_with_a_correct_checksum_is_refused() {
     let (mut header, _) = BackupHeader::read(&mut &parts[0][..]).unwrap();
     header.backup.shard_groups += 1;
     parts[0] = header.encode().unwrap();
-    assert!(matches!(BackupReader::open(&parts.concat()[..], &root(1)), Err(FileError::Damaged(_))));
+    assert!(matches!(BackupReader::open(&parts.concat()[..], &root(1)), Err(FileError::DamagedStart(_))));
 }
 
 #[test]
