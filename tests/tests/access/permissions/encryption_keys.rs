@@ -80,6 +80,7 @@ fn aliases() -> Vec<Row> {
 fn states() -> Vec<Row> {
     vec![
         row!(RotateDataKeys { resource_arn: full(BUS) } => [("bascule:RotateDataKeys", BUS)]),
+        row!(CreateEncryptionKey { name: text("new") } => [("kms:CreateKey", "kms:key/new")]),
         row!(RewrapDataKeys { name: text("k"), destination_key: text("new") } => [
             ("bascule:RewrapDataKeys", KEY), ("kms:Decrypt", KEY), ("kms:GenerateDataKey", "kms:key/new"),
         ]),
