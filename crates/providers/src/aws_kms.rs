@@ -2,6 +2,10 @@
 //!
 //! Each key has its label as its description and as a tag. If the response to a creation is lost, an unused key can
 //! remain. The node then logs that key's label, and gives its second attempt the suffix `-2`.
+//!
+//! In: keys to wrap or unwrap, and messages to sign.
+//! Out: requests to KMS.
+//! Never: takes a wrapping or signing key out of KMS.
 
 mod signing;
 

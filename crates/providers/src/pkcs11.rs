@@ -1,4 +1,8 @@
 //! The provider for hardware security modules. A wrapped key is a 12-byte nonce and an AES-GCM ciphertext.
+//!
+//! In: keys to wrap or unwrap, and messages to sign.
+//! Out: calls of the PKCS#11 module.
+//! Never: takes a wrapping or signing key out of the token.
 
 mod signing;
 

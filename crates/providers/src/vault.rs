@@ -1,4 +1,8 @@
 //! The provider for the Transit secrets engine of Vault.
+//!
+//! In: keys to wrap or unwrap, and messages to sign.
+//! Out: requests to Vault.
+//! Never: sends its token to a server that is not configured.
 
 mod session;
 mod signing;

@@ -1,4 +1,8 @@
 //! `bascule encryption-key`: customer-managed keys for buses, archives, queues and connections.
+//!
+//! In: the parsed subcommand.
+//! Out: API calls, and what needs a key.
+//! Never: destroys a key at once without `--yes`.
 
 mod rewrap;
 mod usage;

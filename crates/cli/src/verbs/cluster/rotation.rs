@@ -1,4 +1,8 @@
 //! `bascule cluster rotation`: rotates the cluster's own keys, shows the progress, and retires the old keys.
+//!
+//! In: the parsed subcommand.
+//! Out: API calls, and the progress of the rotation.
+//! Never: retires or destroys a key without `--yes`.
 
 mod root_keys;
 
