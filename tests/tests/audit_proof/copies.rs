@@ -82,6 +82,12 @@ async fn await_copy(nodes: &Nodes, number: u64, log: &str) -> Outcome {
     .await
 }
 
+/// A removal can also warn of certificates.
+fn warns_of_a_log(removal: &Value) -> bool {
+    let mut warnings = removal["Warnings"].as_array().into_iter().flatten();
+    warnings.any(|warning| !warning["WarningMessage"].to_string().contains("certificate"))
+}
+
 /// Returns the status of the check `audit_files`, and what it has seen.
 fn doctor(nodes: &Nodes, number: u64) -> Outcome<String> {
     let config = nodes.node(number)?.home().join("node.toml").display().to_string();
@@ -104,7 +110,7 @@ async fn every_record_is_found_and_verifies_after_all_three_nodes_are_replaced()
         refuse(nodes.node(old)?, 20).await?;
         let replace = ["cluster", "replace", &old.to_string(), "--yes", "--wait", "60"];
         let replaced = command::run_json(nodes.node(4)?, &replace)?;
-        ensure!(replaced["Stage"] == "GONE" && replaced["Warnings"].is_null(), "{replaced}");
+        ensure!(replaced["Stage"] == "GONE" && !warns_of_a_log(&replaced), "{replaced}");
         ensure!(nodes.node_mut(old)?.await_exit()?.code() == Some(78), "node {old}");
         fs::remove_dir_all(nodes.node(old)?.data())?;
     }
@@ -336,7 +342,7 @@ async fn logs_of_the_previous_release_are_copied_once_the_upgrade_is_finished() 
 
     run(&["cluster", "upgrade", "finish"]).await?;
     let replaced = run(&["cluster", "replace", "2", "--yes", "--wait", "20"]).await?;
-    ensure!(replaced["Stage"] == "GONE" && replaced["Warnings"].is_null(), "{replaced}");
+    ensure!(replaced["Stage"] == "GONE" && !warns_of_a_log(&replaced), "{replaced}");
     assert_eq!(refusals(nodes.node(1)?).await?, 5);
     let (mut auditor, context) = (Auditor::new(nodes.node(1)?)?, nodes.node(1)?.context_path());
     let (folder, key) = (auditor.path("export"), auditor.path("audit.pub"));

@@ -46,10 +46,12 @@ fn every_error_code_exists() -> Outcome {
     let link = std::fs::read_to_string(root().join("proto/bascule/region/v1/link.proto"))?;
     check_inline_code(30, |text| {
         let is_code = text.contains('_') && text.chars().all(|c| c.is_ascii_uppercase() || c == '_');
-        let is_variable = ["BASCULE_", "AWS_", "NODE_", "OTEL_"].iter().any(|prefix| text.starts_with(prefix));
-        (is_code && !is_variable).then(|| {
+        // Environment variables, and the mechanisms of PKCS#11.
+        let is_foreign = ["BASCULE_", "AWS_", "NODE_", "OTEL_", "CKM_"].iter().any(|prefix| text.starts_with(prefix));
+        (is_code && !is_foreign).then(|| {
             code.contains(text)
                 || api.contains(&format!("_STATE_{text}"))
+                || api.contains(&format!("CERTIFICATE_KIND_{text}"))
                 || api.contains(&format!("DIAGNOSIS_REASON_{text}"))
                 || link.contains(&format!("REFUSAL_CODE_{text} "))
         })

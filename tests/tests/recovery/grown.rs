@@ -24,13 +24,13 @@ async fn put_keyed(client: &Client) -> Outcome<BTreeSet<String>> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn added_groups_keep_their_events_and_tokens() -> Outcome {
-    let mut nodes = Nodes::form(&Plan { groups: 1, ways: Ways::Relayed, ..Plan::zones(3) }).await?;
+    let mut nodes = Nodes::form(&Plan { groups: 2, ways: Ways::Relayed, ..Plan::zones(3) }).await?;
     nodes.client(1).await?.queued(QUEUE, PATTERN).await?;
-    run_json(nodes.node(1)?, &["cluster", "grow", "--groups", "3", "--key-groups", "3", "--wait", "100"])?;
+    run_json(nodes.node(1)?, &["cluster", "grow", "--groups", "4", "--key-groups", "4", "--wait", "100"])?;
     nodes.whole(FORM_LIMIT).await?;
     // Every write now needs both node 1 and node 2.
     nodes.node_mut(3)?.terminate()?;
-    for group in 0..=3 {
+    for group in 0..=4 {
         nodes.leader(group, &[1, 2]).await?;
     }
     let acknowledged = put_keyed(&nodes.client(1).await?).await?;
@@ -39,7 +39,7 @@ async fn added_groups_keep_their_events_and_tokens() -> Outcome {
 
     let config = nodes.node(1)?.home().join("node.toml").display().to_string();
     let done = run_json(nodes.node(1)?, &["cluster", "recover", "--config", &config, "--yes"])?;
-    ensure!(super::replicas(&done["Groups"]) == ["VOTER"; 4], "{done}");
+    ensure!(super::replicas(&done["Groups"]) == ["VOTER"; 5], "{done}");
     nodes.node_mut(1)?.start_again()?;
     nodes.whole_among(&[1], FORM_LIMIT).await?;
     let client = nodes.client(1).await?;

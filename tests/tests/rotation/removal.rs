@@ -159,7 +159,7 @@ async fn call_honestly(contexts: [Context; 2], role: String, token: String, stop
         whoami(&other.with_token(&token)?).await.context("the session from the removed node")?;
         whoami(&other.with_token(&session_token(&issuing, &role).await?)?).await.context("a new session")?;
         rounds += 1;
-        tokio::time::sleep(Duration::from_millis(200)).await;
+        wait::let_pass(Duration::from_millis(200), "the calls must leave the nodes time to rotate").await;
     }
     Ok(rounds)
 }

@@ -47,6 +47,7 @@ impl RecentTokens {
 
 #[cfg(test)]
 mod tests {
+    use bascule_keyring::secret::KeyId;
     use serde_json::json;
 
     use super::*;
@@ -57,7 +58,7 @@ mod tests {
         let of = |key: &StoredTokenKey, role: &str, id: u8| content(key, &json!({ "sub": role, "jti": id }));
         let recent = RecentTokens::default();
         recent.keep(of(&key, "a", 1).unwrap(), Secret::new("token".to_owned()), BootMillis(0));
-        let next = StoredTokenKey { key_id: vec![7; 16].into(), ..key.clone() };
+        let next = StoredTokenKey { key_id: KeyId::from_random([7; 12]).as_bytes().to_vec().into(), ..key.clone() };
         for (key, role, age_ms, is_reused) in [
             (&key, "a", ROLE_TOKEN_REUSE_MS - 1, true),
             (&key, "a", ROLE_TOKEN_REUSE_MS, false),
