@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 use bascule_keyring::seal::Seal;
-use bascule_model::limits::USER_IDENTITIES_LIMIT_COUNT;
+use bascule_model::limits::{NODE_NAMES_LIMIT_COUNT, USER_IDENTITIES_LIMIT_COUNT};
 use bascule_pki::server_certificate::CertificateFiles;
 use bascule_pki::spiffe::SpiffeId;
 
@@ -47,6 +47,12 @@ pub struct TlsConfig {
 }
 
 impl TlsConfig {
+    /// The names that the cluster shows for this node. Its certificate may have more than the cluster stores.
+    #[must_use]
+    pub fn announced_names(&self) -> Vec<String> {
+        self.names.iter().take(NODE_NAMES_LIMIT_COUNT).cloned().collect()
+    }
+
     /// The listeners that have their own certificate, by their names in `[listen]`.
     pub fn listeners(&self) -> impl Iterator<Item = (&'static str, &CertificateFiles)> {
         let all = [("aws", &self.aws), ("console", &self.console), ("admin", &self.admin)];

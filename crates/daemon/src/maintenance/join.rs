@@ -139,7 +139,7 @@ fn request(settings: &Settings, token: &Token, certificate_request: String) -> R
         zone: settings.node.zone.clone(),
         address: settings.peers.address.clone().ok_or_else(unset)?,
         api_address: format!("{host}:{}", settings.listen.grpc.port()),
-        names: settings.tls.names.clone(),
+        names: settings.tls.announced_names(),
         certificate_request,
         format: FORMAT,
         highest_level: level::HIGHEST,

@@ -165,7 +165,7 @@ fn facts(settings: &Settings, services: &BaseServices) -> Option<NodeFacts> {
     Some(NodeFacts {
         address,
         api_address: format!("{host}:{}", settings.listen.grpc.port()),
-        names: settings.tls.names.clone(),
+        names: settings.tls.announced_names(),
         build: env!("CARGO_PKG_VERSION").to_owned(),
         format: FORMAT,
         serial: bytes::Bytes::new(),
