@@ -87,6 +87,18 @@ def test_a_mistake_stops_one_pod_and_its_correction_reaches_all(cluster: Install
         client.run("bascule", "whoami")
 
 
+def test_a_pod_becomes_ready_while_no_certificate_can_be_issued(cluster: Installation) -> None:
+    cluster.form()
+    pod = cluster.pod(1)
+    cluster.kubelet.down.add(pod.name)
+    wait_for("the container has stopped", lambda: not pod.is_ready)
+    # Issuing then fails, as it does while the CA's signer is down.
+    (pod.volumes["keys"] / "pki").chmod(0o500)
+    cluster.kubelet.down.clear()
+    wait_for("the pod is ready again", lambda: pod.is_ready)
+    assert "no certificate can be issued" in pod.log()
+
+
 def test_a_drained_node_is_not_ready_and_stays_drained(cluster: Installation) -> None:
     cluster.form()
     node = str(cluster.node(1)["Id"])
