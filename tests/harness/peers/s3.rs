@@ -38,6 +38,8 @@ struct State {
     /// How many more objects are written before writes wait.
     writes_left: Option<usize>,
     is_down: bool,
+    /// How many more requests are answered with `SlowDown`.
+    slow_downs_left: usize,
     /// Deletions are refused for the keys that end with this.
     locked: Option<&'static str>,
 }
@@ -91,6 +93,11 @@ impl S3 {
         self.state.borrow().writes_left == Some(0)
     }
 
+    /// Answers this many requests with `SlowDown`, beginning with those that wait.
+    pub fn slow_down(&self, count: usize) {
+        self.state.send_modify(|state| (state.slow_downs_left, state.writes_left) = (count, None));
+    }
+
     /// Refuses to delete the objects whose keys end with this, as some servers do while a retention lasts.
     pub fn lock(&self, end: Option<&'static str>) {
         self.state.send_modify(|state| state.locked = end);
@@ -125,6 +132,10 @@ async fn answer(
         state.send_modify(|state| state.writes_left = state.writes_left.map(|left| left.saturating_sub(1)));
     }
     ensure!(!state.borrow().is_down, "the server is down");
+    if state.borrow().slow_downs_left > 0 {
+        state.send_modify(|state| state.slow_downs_left = state.slow_downs_left.saturating_sub(1));
+        return Ok(Response::builder().status(503).body("<Error><Code>SlowDown</Code></Error>".into())?);
+    }
     let is_locked = state.borrow().locked.is_some_and(|end| head.uri.path().ends_with(end));
     // Amazon S3 asks for the checksum if the bucket has Object Lock.
     let lacks_checksum = head.method == Method::PUT && !head.headers.contains_key("content-md5");

@@ -200,6 +200,27 @@ async fn a_locked_backup_stays_whole_until_it_can_be_deleted() -> Outcome {
     Ok(())
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_waits_for_a_server_that_asks_to_slow_down() -> Outcome {
+    let (s3, mut daemon) = (S3::start(None).await?, Daemon::start(&Options::default().set("node.groups=1"))?);
+    let client = Client::operator(&daemon).await?;
+    client.archive("all", "default", PATTERN).await?;
+    archive(&client, 0..80).await?;
+    let ([endpoint, credentials], location) = (s3.settings(), format!("backup.location={LOCATION}"));
+    let settings = [location.as_str(), &endpoint, &credentials, "backup.interval=365d"];
+    s3.hold_after(2);
+    let outage = async {
+        until("a backup is halfway", 8 * WAIT_TIMEOUT, async || Ok(s3.is_holding().then_some(()))).await?;
+        // The pauses between these add up to more than a server gets that has never answered.
+        s3.slow_down(6);
+        Ok(())
+    };
+    let (made, ()) = tokio::try_join!(back_up(&mut daemon, &settings, ""), outage)?;
+    ensure!(made.sent_bytes >= made.size_bytes && made.failure.is_empty(), "{made:?}");
+    ensure!(!fs::read_to_string(daemon.log_path())?.contains("SlowDown"), "an attempt has failed");
+    Ok(())
+}
+
 async fn survive_the_leader_and_the_server(real: Option<&Path>) -> Outcome {
     let mut s3 = S3::start(real).await?;
     let mut plan = Plan { groups: 2, ways: Ways::Straight, ..Plan::zones(3) };

@@ -140,8 +140,7 @@ fn describe(file: &Path, done: &str, report: &BackupReport, advice: Option<Strin
 fn with_file(record: Record, file: &Path, backup: Option<&Backup>) -> Record {
     let record = record.text("File", &file.to_string_lossy());
     // The file of a scheduled backup is only its index. One from before 0.5.0 does not tell the size of its parts.
-    let is_index = backup.is_some_and(|it| file.to_string_lossy().contains(&format!("Z-{}-", it.cluster_id)));
-    let of_file = file.metadata().ok().filter(|_| !is_index).map(|metadata| metadata.len());
+    let of_file = file.metadata().ok().map(|metadata| metadata.len());
     match backup.and_then(|it| it.parts_bytes).or(of_file) {
         Some(bytes) => record.number("SizeBytes", bytes),
         None => record,
