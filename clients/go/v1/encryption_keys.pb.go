@@ -112,7 +112,7 @@ type EncryptionKey struct {
 	Description string `protobuf:"bytes,9,opt,name=description,proto3" json:"description,omitempty"`
 	// The key policy as JSON; empty if it has none.
 	Policy string `protobuf:"bytes,10,opt,name=policy,proto3" json:"policy,omitempty"`
-	// ARNs of up to 1,000 resources that use it or have used it, and so may hold data that needs it.
+	// ARNs of up to 1,000 resources whose data keys it wraps. `usage` also names those that keep their data.
 	UsedBy []string `protobuf:"bytes,11,rep,name=used_by,json=usedBy,proto3" json:"used_by,omitempty"`
 	// When it was created.
 	CreationTime *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=creation_time,json=creationTime,proto3" json:"creation_time,omitempty"`
@@ -125,7 +125,9 @@ type EncryptionKey struct {
 	// When the next automatic rotation is due. It waits while the key is not enabled.
 	NextRotationTime *timestamppb.Timestamp `protobuf:"bytes,16,opt,name=next_rotation_time,json=nextRotationTime,proto3" json:"next_rotation_time,omitempty"`
 	// Its recorded rotations, oldest first.
-	Rotations     []*KeyRotation `protobuf:"bytes,17,rep,name=rotations,proto3" json:"rotations,omitempty"`
+	Rotations []*KeyRotation `protobuf:"bytes,17,rep,name=rotations,proto3" json:"rotations,omitempty"`
+	// What is unreadable without it. To see that before a change, describe the key or make a dry run.
+	Usage         *KeyUsage `protobuf:"bytes,220,opt,name=usage,proto3" json:"usage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -279,6 +281,160 @@ func (x *EncryptionKey) GetRotations() []*KeyRotation {
 	return nil
 }
 
+func (x *EncryptionKey) GetUsage() *KeyUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+// What needs a key, apart from earlier backups.
+type KeyUsage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many data keys it wraps. If this is 0, nothing in the cluster needs the key.
+	DataKeyCount uint32 `protobuf:"varint,1,opt,name=data_key_count,json=dataKeyCount,proto3" json:"data_key_count,omitempty"`
+	// Up to 1,000 resources that may hold data under it. The list follows the present targets and dead-letter queues. A
+	// queue that got messages by an earlier route or by a move task is not listed, but those messages need the key too.
+	Dependents []*KeyDependent `protobuf:"bytes,2,rep,name=dependents,proto3" json:"dependents,omitempty"`
+	// How many such resources there are.
+	DependentCount uint32 `protobuf:"varint,3,opt,name=dependent_count,json=dependentCount,proto3" json:"dependent_count,omitempty"`
+	// How many deleted resources have data keys under it. Queues and log groups can still hold their data.
+	DeletedResourceCount uint32 `protobuf:"varint,4,opt,name=deleted_resource_count,json=deletedResourceCount,proto3" json:"deleted_resource_count,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *KeyUsage) Reset() {
+	*x = KeyUsage{}
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyUsage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyUsage) ProtoMessage() {}
+
+func (x *KeyUsage) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyUsage.ProtoReflect.Descriptor instead.
+func (*KeyUsage) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *KeyUsage) GetDataKeyCount() uint32 {
+	if x != nil {
+		return x.DataKeyCount
+	}
+	return 0
+}
+
+func (x *KeyUsage) GetDependents() []*KeyDependent {
+	if x != nil {
+		return x.Dependents
+	}
+	return nil
+}
+
+func (x *KeyUsage) GetDependentCount() uint32 {
+	if x != nil {
+		return x.DependentCount
+	}
+	return 0
+}
+
+func (x *KeyUsage) GetDeletedResourceCount() uint32 {
+	if x != nil {
+		return x.DeletedResourceCount
+	}
+	return 0
+}
+
+// A resource that may hold data under a key. For a bus, that is its pending events, dead letters and history.
+type KeyDependent struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its ARN.
+	Arn string `protobuf:"bytes,1,opt,name=arn,proto3" json:"arn,omitempty"`
+	// The bus or queue whose data it keeps under that resource's key. Empty if the key wraps its own data keys.
+	SourceArn string `protobuf:"bytes,2,opt,name=source_arn,json=sourceArn,proto3" json:"source_arn,omitempty"`
+	// Name of the key that it has now; empty if it has none.
+	CurrentKey string `protobuf:"bytes,3,opt,name=current_key,json=currentKey,proto3" json:"current_key,omitempty"`
+	// How many of its own data keys the key wraps.
+	DataKeyCount  uint32 `protobuf:"varint,4,opt,name=data_key_count,json=dataKeyCount,proto3" json:"data_key_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyDependent) Reset() {
+	*x = KeyDependent{}
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyDependent) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyDependent) ProtoMessage() {}
+
+func (x *KeyDependent) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyDependent.ProtoReflect.Descriptor instead.
+func (*KeyDependent) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *KeyDependent) GetArn() string {
+	if x != nil {
+		return x.Arn
+	}
+	return ""
+}
+
+func (x *KeyDependent) GetSourceArn() string {
+	if x != nil {
+		return x.SourceArn
+	}
+	return ""
+}
+
+func (x *KeyDependent) GetCurrentKey() string {
+	if x != nil {
+		return x.CurrentKey
+	}
+	return ""
+}
+
+func (x *KeyDependent) GetDataKeyCount() uint32 {
+	if x != nil {
+		return x.DataKeyCount
+	}
+	return 0
+}
+
 // A completed rotation.
 type KeyRotation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -292,7 +448,7 @@ type KeyRotation struct {
 
 func (x *KeyRotation) Reset() {
 	*x = KeyRotation{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[1]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -304,7 +460,7 @@ func (x *KeyRotation) String() string {
 func (*KeyRotation) ProtoMessage() {}
 
 func (x *KeyRotation) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[1]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -317,7 +473,7 @@ func (x *KeyRotation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyRotation.ProtoReflect.Descriptor instead.
 func (*KeyRotation) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{1}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *KeyRotation) GetRotationTime() *timestamppb.Timestamp {
@@ -359,7 +515,7 @@ type CreateEncryptionKeyRequest struct {
 
 func (x *CreateEncryptionKeyRequest) Reset() {
 	*x = CreateEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[2]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -371,7 +527,7 @@ func (x *CreateEncryptionKeyRequest) String() string {
 func (*CreateEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *CreateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[2]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -384,7 +540,7 @@ func (x *CreateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*CreateEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{2}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *CreateEncryptionKeyRequest) GetName() string {
@@ -458,7 +614,7 @@ type CreateEncryptionKeyResponse struct {
 
 func (x *CreateEncryptionKeyResponse) Reset() {
 	*x = CreateEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[3]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +626,7 @@ func (x *CreateEncryptionKeyResponse) String() string {
 func (*CreateEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *CreateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[3]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +639,7 @@ func (x *CreateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*CreateEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{3}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -520,7 +676,7 @@ type DescribeEncryptionKeyRequest struct {
 
 func (x *DescribeEncryptionKeyRequest) Reset() {
 	*x = DescribeEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[4]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +688,7 @@ func (x *DescribeEncryptionKeyRequest) String() string {
 func (*DescribeEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *DescribeEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[4]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +701,7 @@ func (x *DescribeEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*DescribeEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{4}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeEncryptionKeyRequest) GetName() string {
@@ -573,7 +729,7 @@ type DescribeEncryptionKeyResponse struct {
 
 func (x *DescribeEncryptionKeyResponse) Reset() {
 	*x = DescribeEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[5]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -585,7 +741,7 @@ func (x *DescribeEncryptionKeyResponse) String() string {
 func (*DescribeEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *DescribeEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[5]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -598,7 +754,7 @@ func (x *DescribeEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*DescribeEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{5}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -629,7 +785,7 @@ type UpdateEncryptionKeyRequest struct {
 
 func (x *UpdateEncryptionKeyRequest) Reset() {
 	*x = UpdateEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[6]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +797,7 @@ func (x *UpdateEncryptionKeyRequest) String() string {
 func (*UpdateEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *UpdateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[6]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +810,7 @@ func (x *UpdateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*UpdateEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{6}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *UpdateEncryptionKeyRequest) GetName() string {
@@ -714,7 +870,7 @@ type UpdateEncryptionKeyResponse struct {
 
 func (x *UpdateEncryptionKeyResponse) Reset() {
 	*x = UpdateEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[7]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +882,7 @@ func (x *UpdateEncryptionKeyResponse) String() string {
 func (*UpdateEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *UpdateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[7]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +895,7 @@ func (x *UpdateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*UpdateEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{7}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpdateEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -780,7 +936,7 @@ type ListEncryptionKeysRequest struct {
 
 func (x *ListEncryptionKeysRequest) Reset() {
 	*x = ListEncryptionKeysRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[8]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -792,7 +948,7 @@ func (x *ListEncryptionKeysRequest) String() string {
 func (*ListEncryptionKeysRequest) ProtoMessage() {}
 
 func (x *ListEncryptionKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[8]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -805,7 +961,7 @@ func (x *ListEncryptionKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEncryptionKeysRequest.ProtoReflect.Descriptor instead.
 func (*ListEncryptionKeysRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{8}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListEncryptionKeysRequest) GetNamePrefix() string {
@@ -839,7 +995,7 @@ func (x *ListEncryptionKeysRequest) GetPageToken() string {
 // One page of keys.
 type ListEncryptionKeysResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// In order of name, without `policy`, `used_by` and `rotations`.
+	// In order of name, without `policy`, `used_by`, `rotations` and `usage`.
 	EncryptionKeys []*EncryptionKey `protobuf:"bytes,1,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
 	// Token for the next page; empty on the last page. Opaque, at most 2,048 characters.
 	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
@@ -849,7 +1005,7 @@ type ListEncryptionKeysResponse struct {
 
 func (x *ListEncryptionKeysResponse) Reset() {
 	*x = ListEncryptionKeysResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[9]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -861,7 +1017,7 @@ func (x *ListEncryptionKeysResponse) String() string {
 func (*ListEncryptionKeysResponse) ProtoMessage() {}
 
 func (x *ListEncryptionKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[9]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -874,7 +1030,7 @@ func (x *ListEncryptionKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEncryptionKeysResponse.ProtoReflect.Descriptor instead.
 func (*ListEncryptionKeysResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{9}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListEncryptionKeysResponse) GetEncryptionKeys() []*EncryptionKey {
@@ -906,7 +1062,7 @@ type RotateEncryptionKeyRequest struct {
 
 func (x *RotateEncryptionKeyRequest) Reset() {
 	*x = RotateEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[10]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -918,7 +1074,7 @@ func (x *RotateEncryptionKeyRequest) String() string {
 func (*RotateEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *RotateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[10]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -931,7 +1087,7 @@ func (x *RotateEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*RotateEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{10}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RotateEncryptionKeyRequest) GetName() string {
@@ -968,7 +1124,7 @@ type RotateEncryptionKeyResponse struct {
 
 func (x *RotateEncryptionKeyResponse) Reset() {
 	*x = RotateEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[11]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -980,7 +1136,7 @@ func (x *RotateEncryptionKeyResponse) String() string {
 func (*RotateEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *RotateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[11]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -993,7 +1149,7 @@ func (x *RotateEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*RotateEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{11}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RotateEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -1027,7 +1183,7 @@ type EnableKeyRotationRequest struct {
 
 func (x *EnableKeyRotationRequest) Reset() {
 	*x = EnableKeyRotationRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[12]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1039,7 +1195,7 @@ func (x *EnableKeyRotationRequest) String() string {
 func (*EnableKeyRotationRequest) ProtoMessage() {}
 
 func (x *EnableKeyRotationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[12]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1052,7 +1208,7 @@ func (x *EnableKeyRotationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableKeyRotationRequest.ProtoReflect.Descriptor instead.
 func (*EnableKeyRotationRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{12}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EnableKeyRotationRequest) GetName() string {
@@ -1096,7 +1252,7 @@ type EnableKeyRotationResponse struct {
 
 func (x *EnableKeyRotationResponse) Reset() {
 	*x = EnableKeyRotationResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[13]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1264,7 @@ func (x *EnableKeyRotationResponse) String() string {
 func (*EnableKeyRotationResponse) ProtoMessage() {}
 
 func (x *EnableKeyRotationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[13]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1277,7 @@ func (x *EnableKeyRotationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableKeyRotationResponse.ProtoReflect.Descriptor instead.
 func (*EnableKeyRotationResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{13}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EnableKeyRotationResponse) GetEncryptionKey() *EncryptionKey {
@@ -1153,7 +1309,7 @@ type DisableKeyRotationRequest struct {
 
 func (x *DisableKeyRotationRequest) Reset() {
 	*x = DisableKeyRotationRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[14]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1321,7 @@ func (x *DisableKeyRotationRequest) String() string {
 func (*DisableKeyRotationRequest) ProtoMessage() {}
 
 func (x *DisableKeyRotationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[14]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1334,7 @@ func (x *DisableKeyRotationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisableKeyRotationRequest.ProtoReflect.Descriptor instead.
 func (*DisableKeyRotationRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{14}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DisableKeyRotationRequest) GetName() string {
@@ -1215,7 +1371,7 @@ type DisableKeyRotationResponse struct {
 
 func (x *DisableKeyRotationResponse) Reset() {
 	*x = DisableKeyRotationResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[15]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1227,7 +1383,7 @@ func (x *DisableKeyRotationResponse) String() string {
 func (*DisableKeyRotationResponse) ProtoMessage() {}
 
 func (x *DisableKeyRotationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[15]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1240,7 +1396,7 @@ func (x *DisableKeyRotationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisableKeyRotationResponse.ProtoReflect.Descriptor instead.
 func (*DisableKeyRotationResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{15}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DisableKeyRotationResponse) GetEncryptionKey() *EncryptionKey {
@@ -1272,7 +1428,7 @@ type DisableEncryptionKeyRequest struct {
 
 func (x *DisableEncryptionKeyRequest) Reset() {
 	*x = DisableEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[16]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1284,7 +1440,7 @@ func (x *DisableEncryptionKeyRequest) String() string {
 func (*DisableEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *DisableEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[16]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1297,7 +1453,7 @@ func (x *DisableEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisableEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*DisableEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{16}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *DisableEncryptionKeyRequest) GetName() string {
@@ -1334,7 +1490,7 @@ type DisableEncryptionKeyResponse struct {
 
 func (x *DisableEncryptionKeyResponse) Reset() {
 	*x = DisableEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[17]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1346,7 +1502,7 @@ func (x *DisableEncryptionKeyResponse) String() string {
 func (*DisableEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *DisableEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[17]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1359,7 +1515,7 @@ func (x *DisableEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisableEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*DisableEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{17}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *DisableEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -1391,7 +1547,7 @@ type EnableEncryptionKeyRequest struct {
 
 func (x *EnableEncryptionKeyRequest) Reset() {
 	*x = EnableEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[18]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1403,7 +1559,7 @@ func (x *EnableEncryptionKeyRequest) String() string {
 func (*EnableEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *EnableEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[18]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1416,7 +1572,7 @@ func (x *EnableEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*EnableEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{18}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EnableEncryptionKeyRequest) GetName() string {
@@ -1453,7 +1609,7 @@ type EnableEncryptionKeyResponse struct {
 
 func (x *EnableEncryptionKeyResponse) Reset() {
 	*x = EnableEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[19]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1621,7 @@ func (x *EnableEncryptionKeyResponse) String() string {
 func (*EnableEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *EnableEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[19]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1634,7 @@ func (x *EnableEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnableEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*EnableEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{19}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EnableEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -1512,7 +1668,7 @@ type ScheduleKeyDeletionRequest struct {
 
 func (x *ScheduleKeyDeletionRequest) Reset() {
 	*x = ScheduleKeyDeletionRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[20]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1680,7 @@ func (x *ScheduleKeyDeletionRequest) String() string {
 func (*ScheduleKeyDeletionRequest) ProtoMessage() {}
 
 func (x *ScheduleKeyDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[20]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1693,7 @@ func (x *ScheduleKeyDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleKeyDeletionRequest.ProtoReflect.Descriptor instead.
 func (*ScheduleKeyDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{20}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScheduleKeyDeletionRequest) GetName() string {
@@ -1581,7 +1737,7 @@ type ScheduleKeyDeletionResponse struct {
 
 func (x *ScheduleKeyDeletionResponse) Reset() {
 	*x = ScheduleKeyDeletionResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[21]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1749,7 @@ func (x *ScheduleKeyDeletionResponse) String() string {
 func (*ScheduleKeyDeletionResponse) ProtoMessage() {}
 
 func (x *ScheduleKeyDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[21]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1762,7 @@ func (x *ScheduleKeyDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduleKeyDeletionResponse.ProtoReflect.Descriptor instead.
 func (*ScheduleKeyDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{21}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ScheduleKeyDeletionResponse) GetEncryptionKey() *EncryptionKey {
@@ -1638,7 +1794,7 @@ type CancelKeyDeletionRequest struct {
 
 func (x *CancelKeyDeletionRequest) Reset() {
 	*x = CancelKeyDeletionRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[22]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1806,7 @@ func (x *CancelKeyDeletionRequest) String() string {
 func (*CancelKeyDeletionRequest) ProtoMessage() {}
 
 func (x *CancelKeyDeletionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[22]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1819,7 @@ func (x *CancelKeyDeletionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelKeyDeletionRequest.ProtoReflect.Descriptor instead.
 func (*CancelKeyDeletionRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{22}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CancelKeyDeletionRequest) GetName() string {
@@ -1700,7 +1856,7 @@ type CancelKeyDeletionResponse struct {
 
 func (x *CancelKeyDeletionResponse) Reset() {
 	*x = CancelKeyDeletionResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[23]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1712,7 +1868,7 @@ func (x *CancelKeyDeletionResponse) String() string {
 func (*CancelKeyDeletionResponse) ProtoMessage() {}
 
 func (x *CancelKeyDeletionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[23]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1725,7 +1881,7 @@ func (x *CancelKeyDeletionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelKeyDeletionResponse.ProtoReflect.Descriptor instead.
 func (*CancelKeyDeletionResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{23}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CancelKeyDeletionResponse) GetEncryptionKey() *EncryptionKey {
@@ -1759,7 +1915,7 @@ type DestroyEncryptionKeyRequest struct {
 
 func (x *DestroyEncryptionKeyRequest) Reset() {
 	*x = DestroyEncryptionKeyRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[24]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1771,7 +1927,7 @@ func (x *DestroyEncryptionKeyRequest) String() string {
 func (*DestroyEncryptionKeyRequest) ProtoMessage() {}
 
 func (x *DestroyEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[24]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1784,7 +1940,7 @@ func (x *DestroyEncryptionKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyEncryptionKeyRequest.ProtoReflect.Descriptor instead.
 func (*DestroyEncryptionKeyRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{24}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DestroyEncryptionKeyRequest) GetName() string {
@@ -1828,7 +1984,7 @@ type DestroyEncryptionKeyResponse struct {
 
 func (x *DestroyEncryptionKeyResponse) Reset() {
 	*x = DestroyEncryptionKeyResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[25]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1996,7 @@ func (x *DestroyEncryptionKeyResponse) String() string {
 func (*DestroyEncryptionKeyResponse) ProtoMessage() {}
 
 func (x *DestroyEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[25]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +2009,7 @@ func (x *DestroyEncryptionKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DestroyEncryptionKeyResponse.ProtoReflect.Descriptor instead.
 func (*DestroyEncryptionKeyResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{25}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DestroyEncryptionKeyResponse) GetEncryptionKey() *EncryptionKey {
@@ -1888,7 +2044,7 @@ type RotateDataKeysRequest struct {
 
 func (x *RotateDataKeysRequest) Reset() {
 	*x = RotateDataKeysRequest{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[26]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +2056,7 @@ func (x *RotateDataKeysRequest) String() string {
 func (*RotateDataKeysRequest) ProtoMessage() {}
 
 func (x *RotateDataKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[26]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +2069,7 @@ func (x *RotateDataKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateDataKeysRequest.ProtoReflect.Descriptor instead.
 func (*RotateDataKeysRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{26}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RotateDataKeysRequest) GetResourceArn() string {
@@ -1957,7 +2113,7 @@ type RotateDataKeysResponse struct {
 
 func (x *RotateDataKeysResponse) Reset() {
 	*x = RotateDataKeysResponse{}
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[27]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2125,7 @@ func (x *RotateDataKeysResponse) String() string {
 func (*RotateDataKeysResponse) ProtoMessage() {}
 
 func (x *RotateDataKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[27]
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2138,7 @@ func (x *RotateDataKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateDataKeysResponse.ProtoReflect.Descriptor instead.
 func (*RotateDataKeysResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{27}
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RotateDataKeysResponse) GetPendingCount() uint32 {
@@ -1999,12 +2155,168 @@ func (x *RotateDataKeysResponse) GetControlIndex() uint64 {
 	return 0
 }
 
+// Which data keys to move.
+type RewrapDataKeysRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN of the key to give up. Required.
+	Name string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Name, ARN or alias of another key of the same account. Only the data keys of resources that have this key now are
+	// moved. Required.
+	DestinationKey string `protobuf:"bytes,2,opt,name=destination_key,json=destinationKey,proto3" json:"destination_key,omitempty"`
+	// Also moves the data keys of resources that were deleted or have no customer-managed key now.
+	IncludeKeyless bool `protobuf:"varint,3,opt,name=include_keyless,json=includeKeyless,proto3" json:"include_keyless,omitempty"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewrapDataKeysRequest) Reset() {
+	*x = RewrapDataKeysRequest{}
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewrapDataKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewrapDataKeysRequest) ProtoMessage() {}
+
+func (x *RewrapDataKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewrapDataKeysRequest.ProtoReflect.Descriptor instead.
+func (*RewrapDataKeysRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *RewrapDataKeysRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *RewrapDataKeysRequest) GetDestinationKey() string {
+	if x != nil {
+		return x.DestinationKey
+	}
+	return ""
+}
+
+func (x *RewrapDataKeysRequest) GetIncludeKeyless() bool {
+	if x != nil {
+		return x.IncludeKeyless
+	}
+	return false
+}
+
+func (x *RewrapDataKeysRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RewrapDataKeysRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The progress of the rewrap.
+type RewrapDataKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many data keys this call has moved.
+	RewrappedCount uint32 `protobuf:"varint,1,opt,name=rewrapped_count,json=rewrappedCount,proto3" json:"rewrapped_count,omitempty"`
+	// How many are left for further calls with the same keys.
+	RemainingCount uint32 `protobuf:"varint,2,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`
+	// What still needs the old key.
+	Usage *KeyUsage `protobuf:"bytes,3,opt,name=usage,proto3" json:"usage,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewrapDataKeysResponse) Reset() {
+	*x = RewrapDataKeysResponse{}
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewrapDataKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewrapDataKeysResponse) ProtoMessage() {}
+
+func (x *RewrapDataKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_encryption_keys_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewrapDataKeysResponse.ProtoReflect.Descriptor instead.
+func (*RewrapDataKeysResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_encryption_keys_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *RewrapDataKeysResponse) GetRewrappedCount() uint32 {
+	if x != nil {
+		return x.RewrappedCount
+	}
+	return 0
+}
+
+func (x *RewrapDataKeysResponse) GetRemainingCount() uint32 {
+	if x != nil {
+		return x.RemainingCount
+	}
+	return 0
+}
+
+func (x *RewrapDataKeysResponse) GetUsage() *KeyUsage {
+	if x != nil {
+		return x.Usage
+	}
+	return nil
+}
+
+func (x *RewrapDataKeysResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
 var File_bascule_v1_encryption_keys_proto protoreflect.FileDescriptor
 
 const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\n" +
 	" bascule/v1/encryption_keys.proto\x12\n" +
-	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe9\x05\n" +
+	"bascule.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x15bascule/v1/json.proto\x1a\x1fbascule/v1/policy_warning.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x96\x06\n" +
 	"\rEncryptionKey\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\x02 \x01(\tR\x03arn\x12*\n" +
@@ -2023,7 +2335,22 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\rdeletion_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\fdeletionTime\x12;\n" +
 	"\x17rotation_period_in_days\x18\x0f \x01(\rB\x04\xd8\xc1\x18\x01R\x14rotationPeriodInDays\x12H\n" +
 	"\x12next_rotation_time\x18\x10 \x01(\v2\x1a.google.protobuf.TimestampR\x10nextRotationTime\x125\n" +
-	"\trotations\x18\x11 \x03(\v2\x17.bascule.v1.KeyRotationR\trotations\"l\n" +
+	"\trotations\x18\x11 \x03(\v2\x17.bascule.v1.KeyRotationR\trotations\x12+\n" +
+	"\x05usage\x18\xdc\x01 \x01(\v2\x14.bascule.v1.KeyUsageR\x05usage\"\xc9\x01\n" +
+	"\bKeyUsage\x12$\n" +
+	"\x0edata_key_count\x18\x01 \x01(\rR\fdataKeyCount\x128\n" +
+	"\n" +
+	"dependents\x18\x02 \x03(\v2\x18.bascule.v1.KeyDependentR\n" +
+	"dependents\x12'\n" +
+	"\x0fdependent_count\x18\x03 \x01(\rR\x0edependentCount\x124\n" +
+	"\x16deleted_resource_count\x18\x04 \x01(\rR\x14deletedResourceCount\"\x86\x01\n" +
+	"\fKeyDependent\x12\x10\n" +
+	"\x03arn\x18\x01 \x01(\tR\x03arn\x12\x1d\n" +
+	"\n" +
+	"source_arn\x18\x02 \x01(\tR\tsourceArn\x12\x1f\n" +
+	"\vcurrent_key\x18\x03 \x01(\tR\n" +
+	"currentKey\x12$\n" +
+	"\x0edata_key_count\x18\x04 \x01(\rR\fdataKeyCount\"l\n" +
 	"\vKeyRotation\x12?\n" +
 	"\rrotation_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\frotationTime\x12\x1c\n" +
 	"\tautomatic\x18\x02 \x01(\bR\tautomatic\"\xb6\x03\n" +
@@ -2153,6 +2480,18 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"b\n" +
 	"\x16RotateDataKeysResponse\x12#\n" +
 	"\rpending_count\x18\x01 \x01(\rR\fpendingCount\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xeb\x01\n" +
+	"\x15RewrapDataKeysRequest\x12\x1c\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x121\n" +
+	"\x0fdestination_key\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0edestinationKey\x12-\n" +
+	"\x0finclude_keyless\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x0eincludeKeyless\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xbb\x01\n" +
+	"\x16RewrapDataKeysResponse\x12'\n" +
+	"\x0frewrapped_count\x18\x01 \x01(\rR\x0erewrappedCount\x12'\n" +
+	"\x0fremaining_count\x18\x02 \x01(\rR\x0eremainingCount\x12*\n" +
+	"\x05usage\x18\x03 \x01(\v2\x14.bascule.v1.KeyUsageR\x05usage\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\xa7\x01\n" +
 	"\bKeyState\x12\x19\n" +
 	"\x15KEY_STATE_UNSPECIFIED\x10\x00\x12\x15\n" +
@@ -2160,8 +2499,7 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\x12KEY_STATE_DISABLED\x10\x02\x12\x1e\n" +
 	"\x1aKEY_STATE_PENDING_DELETION\x10\x03\x12\x18\n" +
 	"\x14KEY_STATE_DESTROYING\x10\x04\x12\x17\n" +
-	"\x13KEY_STATE_DESTROYED\x10\x052\xc3\n" +
-	"\n" +
+	"\x13KEY_STATE_DESTROYED\x10\x052\x9c\v\n" +
 	"\x0eEncryptionKeys\x12f\n" +
 	"\x13CreateEncryptionKey\x12&.bascule.v1.CreateEncryptionKeyRequest\x1a'.bascule.v1.CreateEncryptionKeyResponse\x12l\n" +
 	"\x15DescribeEncryptionKey\x12(.bascule.v1.DescribeEncryptionKeyRequest\x1a).bascule.v1.DescribeEncryptionKeyResponse\x12f\n" +
@@ -2175,7 +2513,8 @@ const file_bascule_v1_encryption_keys_proto_rawDesc = "" +
 	"\x13ScheduleKeyDeletion\x12&.bascule.v1.ScheduleKeyDeletionRequest\x1a'.bascule.v1.ScheduleKeyDeletionResponse\x12`\n" +
 	"\x11CancelKeyDeletion\x12$.bascule.v1.CancelKeyDeletionRequest\x1a%.bascule.v1.CancelKeyDeletionResponse\x12i\n" +
 	"\x14DestroyEncryptionKey\x12'.bascule.v1.DestroyEncryptionKeyRequest\x1a(.bascule.v1.DestroyEncryptionKeyResponse\x12W\n" +
-	"\x0eRotateDataKeys\x12!.bascule.v1.RotateDataKeysRequest\x1a\".bascule.v1.RotateDataKeysResponseb\x06proto3"
+	"\x0eRotateDataKeys\x12!.bascule.v1.RotateDataKeysRequest\x1a\".bascule.v1.RotateDataKeysResponse\x12W\n" +
+	"\x0eRewrapDataKeys\x12!.bascule.v1.RewrapDataKeysRequest\x1a\".bascule.v1.RewrapDataKeysResponseb\x06proto3"
 
 var (
 	file_bascule_v1_encryption_keys_proto_rawDescOnce sync.Once
@@ -2190,95 +2529,104 @@ func file_bascule_v1_encryption_keys_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_v1_encryption_keys_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_bascule_v1_encryption_keys_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_bascule_v1_encryption_keys_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_bascule_v1_encryption_keys_proto_goTypes = []any{
 	(KeyState)(0),                         // 0: bascule.v1.KeyState
 	(*EncryptionKey)(nil),                 // 1: bascule.v1.EncryptionKey
-	(*KeyRotation)(nil),                   // 2: bascule.v1.KeyRotation
-	(*CreateEncryptionKeyRequest)(nil),    // 3: bascule.v1.CreateEncryptionKeyRequest
-	(*CreateEncryptionKeyResponse)(nil),   // 4: bascule.v1.CreateEncryptionKeyResponse
-	(*DescribeEncryptionKeyRequest)(nil),  // 5: bascule.v1.DescribeEncryptionKeyRequest
-	(*DescribeEncryptionKeyResponse)(nil), // 6: bascule.v1.DescribeEncryptionKeyResponse
-	(*UpdateEncryptionKeyRequest)(nil),    // 7: bascule.v1.UpdateEncryptionKeyRequest
-	(*UpdateEncryptionKeyResponse)(nil),   // 8: bascule.v1.UpdateEncryptionKeyResponse
-	(*ListEncryptionKeysRequest)(nil),     // 9: bascule.v1.ListEncryptionKeysRequest
-	(*ListEncryptionKeysResponse)(nil),    // 10: bascule.v1.ListEncryptionKeysResponse
-	(*RotateEncryptionKeyRequest)(nil),    // 11: bascule.v1.RotateEncryptionKeyRequest
-	(*RotateEncryptionKeyResponse)(nil),   // 12: bascule.v1.RotateEncryptionKeyResponse
-	(*EnableKeyRotationRequest)(nil),      // 13: bascule.v1.EnableKeyRotationRequest
-	(*EnableKeyRotationResponse)(nil),     // 14: bascule.v1.EnableKeyRotationResponse
-	(*DisableKeyRotationRequest)(nil),     // 15: bascule.v1.DisableKeyRotationRequest
-	(*DisableKeyRotationResponse)(nil),    // 16: bascule.v1.DisableKeyRotationResponse
-	(*DisableEncryptionKeyRequest)(nil),   // 17: bascule.v1.DisableEncryptionKeyRequest
-	(*DisableEncryptionKeyResponse)(nil),  // 18: bascule.v1.DisableEncryptionKeyResponse
-	(*EnableEncryptionKeyRequest)(nil),    // 19: bascule.v1.EnableEncryptionKeyRequest
-	(*EnableEncryptionKeyResponse)(nil),   // 20: bascule.v1.EnableEncryptionKeyResponse
-	(*ScheduleKeyDeletionRequest)(nil),    // 21: bascule.v1.ScheduleKeyDeletionRequest
-	(*ScheduleKeyDeletionResponse)(nil),   // 22: bascule.v1.ScheduleKeyDeletionResponse
-	(*CancelKeyDeletionRequest)(nil),      // 23: bascule.v1.CancelKeyDeletionRequest
-	(*CancelKeyDeletionResponse)(nil),     // 24: bascule.v1.CancelKeyDeletionResponse
-	(*DestroyEncryptionKeyRequest)(nil),   // 25: bascule.v1.DestroyEncryptionKeyRequest
-	(*DestroyEncryptionKeyResponse)(nil),  // 26: bascule.v1.DestroyEncryptionKeyResponse
-	(*RotateDataKeysRequest)(nil),         // 27: bascule.v1.RotateDataKeysRequest
-	(*RotateDataKeysResponse)(nil),        // 28: bascule.v1.RotateDataKeysResponse
-	nil,                                   // 29: bascule.v1.CreateEncryptionKeyRequest.TagsEntry
-	(*timestamppb.Timestamp)(nil),         // 30: google.protobuf.Timestamp
-	(*PolicyWarning)(nil),                 // 31: bascule.v1.PolicyWarning
+	(*KeyUsage)(nil),                      // 2: bascule.v1.KeyUsage
+	(*KeyDependent)(nil),                  // 3: bascule.v1.KeyDependent
+	(*KeyRotation)(nil),                   // 4: bascule.v1.KeyRotation
+	(*CreateEncryptionKeyRequest)(nil),    // 5: bascule.v1.CreateEncryptionKeyRequest
+	(*CreateEncryptionKeyResponse)(nil),   // 6: bascule.v1.CreateEncryptionKeyResponse
+	(*DescribeEncryptionKeyRequest)(nil),  // 7: bascule.v1.DescribeEncryptionKeyRequest
+	(*DescribeEncryptionKeyResponse)(nil), // 8: bascule.v1.DescribeEncryptionKeyResponse
+	(*UpdateEncryptionKeyRequest)(nil),    // 9: bascule.v1.UpdateEncryptionKeyRequest
+	(*UpdateEncryptionKeyResponse)(nil),   // 10: bascule.v1.UpdateEncryptionKeyResponse
+	(*ListEncryptionKeysRequest)(nil),     // 11: bascule.v1.ListEncryptionKeysRequest
+	(*ListEncryptionKeysResponse)(nil),    // 12: bascule.v1.ListEncryptionKeysResponse
+	(*RotateEncryptionKeyRequest)(nil),    // 13: bascule.v1.RotateEncryptionKeyRequest
+	(*RotateEncryptionKeyResponse)(nil),   // 14: bascule.v1.RotateEncryptionKeyResponse
+	(*EnableKeyRotationRequest)(nil),      // 15: bascule.v1.EnableKeyRotationRequest
+	(*EnableKeyRotationResponse)(nil),     // 16: bascule.v1.EnableKeyRotationResponse
+	(*DisableKeyRotationRequest)(nil),     // 17: bascule.v1.DisableKeyRotationRequest
+	(*DisableKeyRotationResponse)(nil),    // 18: bascule.v1.DisableKeyRotationResponse
+	(*DisableEncryptionKeyRequest)(nil),   // 19: bascule.v1.DisableEncryptionKeyRequest
+	(*DisableEncryptionKeyResponse)(nil),  // 20: bascule.v1.DisableEncryptionKeyResponse
+	(*EnableEncryptionKeyRequest)(nil),    // 21: bascule.v1.EnableEncryptionKeyRequest
+	(*EnableEncryptionKeyResponse)(nil),   // 22: bascule.v1.EnableEncryptionKeyResponse
+	(*ScheduleKeyDeletionRequest)(nil),    // 23: bascule.v1.ScheduleKeyDeletionRequest
+	(*ScheduleKeyDeletionResponse)(nil),   // 24: bascule.v1.ScheduleKeyDeletionResponse
+	(*CancelKeyDeletionRequest)(nil),      // 25: bascule.v1.CancelKeyDeletionRequest
+	(*CancelKeyDeletionResponse)(nil),     // 26: bascule.v1.CancelKeyDeletionResponse
+	(*DestroyEncryptionKeyRequest)(nil),   // 27: bascule.v1.DestroyEncryptionKeyRequest
+	(*DestroyEncryptionKeyResponse)(nil),  // 28: bascule.v1.DestroyEncryptionKeyResponse
+	(*RotateDataKeysRequest)(nil),         // 29: bascule.v1.RotateDataKeysRequest
+	(*RotateDataKeysResponse)(nil),        // 30: bascule.v1.RotateDataKeysResponse
+	(*RewrapDataKeysRequest)(nil),         // 31: bascule.v1.RewrapDataKeysRequest
+	(*RewrapDataKeysResponse)(nil),        // 32: bascule.v1.RewrapDataKeysResponse
+	nil,                                   // 33: bascule.v1.CreateEncryptionKeyRequest.TagsEntry
+	(*timestamppb.Timestamp)(nil),         // 34: google.protobuf.Timestamp
+	(*PolicyWarning)(nil),                 // 35: bascule.v1.PolicyWarning
 }
 var file_bascule_v1_encryption_keys_proto_depIdxs = []int32{
 	0,  // 0: bascule.v1.EncryptionKey.state:type_name -> bascule.v1.KeyState
-	30, // 1: bascule.v1.EncryptionKey.creation_time:type_name -> google.protobuf.Timestamp
-	30, // 2: bascule.v1.EncryptionKey.last_rotation_time:type_name -> google.protobuf.Timestamp
-	30, // 3: bascule.v1.EncryptionKey.deletion_time:type_name -> google.protobuf.Timestamp
-	30, // 4: bascule.v1.EncryptionKey.next_rotation_time:type_name -> google.protobuf.Timestamp
-	2,  // 5: bascule.v1.EncryptionKey.rotations:type_name -> bascule.v1.KeyRotation
-	30, // 6: bascule.v1.KeyRotation.rotation_time:type_name -> google.protobuf.Timestamp
-	29, // 7: bascule.v1.CreateEncryptionKeyRequest.tags:type_name -> bascule.v1.CreateEncryptionKeyRequest.TagsEntry
-	1,  // 8: bascule.v1.CreateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	31, // 9: bascule.v1.CreateEncryptionKeyResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	1,  // 10: bascule.v1.DescribeEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 11: bascule.v1.UpdateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	31, // 12: bascule.v1.UpdateEncryptionKeyResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	1,  // 13: bascule.v1.ListEncryptionKeysResponse.encryption_keys:type_name -> bascule.v1.EncryptionKey
-	1,  // 14: bascule.v1.RotateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 15: bascule.v1.EnableKeyRotationResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 16: bascule.v1.DisableKeyRotationResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 17: bascule.v1.DisableEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 18: bascule.v1.EnableEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 19: bascule.v1.ScheduleKeyDeletionResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 20: bascule.v1.CancelKeyDeletionResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	1,  // 21: bascule.v1.DestroyEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
-	3,  // 22: bascule.v1.EncryptionKeys.CreateEncryptionKey:input_type -> bascule.v1.CreateEncryptionKeyRequest
-	5,  // 23: bascule.v1.EncryptionKeys.DescribeEncryptionKey:input_type -> bascule.v1.DescribeEncryptionKeyRequest
-	7,  // 24: bascule.v1.EncryptionKeys.UpdateEncryptionKey:input_type -> bascule.v1.UpdateEncryptionKeyRequest
-	9,  // 25: bascule.v1.EncryptionKeys.ListEncryptionKeys:input_type -> bascule.v1.ListEncryptionKeysRequest
-	11, // 26: bascule.v1.EncryptionKeys.RotateEncryptionKey:input_type -> bascule.v1.RotateEncryptionKeyRequest
-	13, // 27: bascule.v1.EncryptionKeys.EnableKeyRotation:input_type -> bascule.v1.EnableKeyRotationRequest
-	15, // 28: bascule.v1.EncryptionKeys.DisableKeyRotation:input_type -> bascule.v1.DisableKeyRotationRequest
-	17, // 29: bascule.v1.EncryptionKeys.DisableEncryptionKey:input_type -> bascule.v1.DisableEncryptionKeyRequest
-	19, // 30: bascule.v1.EncryptionKeys.EnableEncryptionKey:input_type -> bascule.v1.EnableEncryptionKeyRequest
-	21, // 31: bascule.v1.EncryptionKeys.ScheduleKeyDeletion:input_type -> bascule.v1.ScheduleKeyDeletionRequest
-	23, // 32: bascule.v1.EncryptionKeys.CancelKeyDeletion:input_type -> bascule.v1.CancelKeyDeletionRequest
-	25, // 33: bascule.v1.EncryptionKeys.DestroyEncryptionKey:input_type -> bascule.v1.DestroyEncryptionKeyRequest
-	27, // 34: bascule.v1.EncryptionKeys.RotateDataKeys:input_type -> bascule.v1.RotateDataKeysRequest
-	4,  // 35: bascule.v1.EncryptionKeys.CreateEncryptionKey:output_type -> bascule.v1.CreateEncryptionKeyResponse
-	6,  // 36: bascule.v1.EncryptionKeys.DescribeEncryptionKey:output_type -> bascule.v1.DescribeEncryptionKeyResponse
-	8,  // 37: bascule.v1.EncryptionKeys.UpdateEncryptionKey:output_type -> bascule.v1.UpdateEncryptionKeyResponse
-	10, // 38: bascule.v1.EncryptionKeys.ListEncryptionKeys:output_type -> bascule.v1.ListEncryptionKeysResponse
-	12, // 39: bascule.v1.EncryptionKeys.RotateEncryptionKey:output_type -> bascule.v1.RotateEncryptionKeyResponse
-	14, // 40: bascule.v1.EncryptionKeys.EnableKeyRotation:output_type -> bascule.v1.EnableKeyRotationResponse
-	16, // 41: bascule.v1.EncryptionKeys.DisableKeyRotation:output_type -> bascule.v1.DisableKeyRotationResponse
-	18, // 42: bascule.v1.EncryptionKeys.DisableEncryptionKey:output_type -> bascule.v1.DisableEncryptionKeyResponse
-	20, // 43: bascule.v1.EncryptionKeys.EnableEncryptionKey:output_type -> bascule.v1.EnableEncryptionKeyResponse
-	22, // 44: bascule.v1.EncryptionKeys.ScheduleKeyDeletion:output_type -> bascule.v1.ScheduleKeyDeletionResponse
-	24, // 45: bascule.v1.EncryptionKeys.CancelKeyDeletion:output_type -> bascule.v1.CancelKeyDeletionResponse
-	26, // 46: bascule.v1.EncryptionKeys.DestroyEncryptionKey:output_type -> bascule.v1.DestroyEncryptionKeyResponse
-	28, // 47: bascule.v1.EncryptionKeys.RotateDataKeys:output_type -> bascule.v1.RotateDataKeysResponse
-	35, // [35:48] is the sub-list for method output_type
-	22, // [22:35] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	34, // 1: bascule.v1.EncryptionKey.creation_time:type_name -> google.protobuf.Timestamp
+	34, // 2: bascule.v1.EncryptionKey.last_rotation_time:type_name -> google.protobuf.Timestamp
+	34, // 3: bascule.v1.EncryptionKey.deletion_time:type_name -> google.protobuf.Timestamp
+	34, // 4: bascule.v1.EncryptionKey.next_rotation_time:type_name -> google.protobuf.Timestamp
+	4,  // 5: bascule.v1.EncryptionKey.rotations:type_name -> bascule.v1.KeyRotation
+	2,  // 6: bascule.v1.EncryptionKey.usage:type_name -> bascule.v1.KeyUsage
+	3,  // 7: bascule.v1.KeyUsage.dependents:type_name -> bascule.v1.KeyDependent
+	34, // 8: bascule.v1.KeyRotation.rotation_time:type_name -> google.protobuf.Timestamp
+	33, // 9: bascule.v1.CreateEncryptionKeyRequest.tags:type_name -> bascule.v1.CreateEncryptionKeyRequest.TagsEntry
+	1,  // 10: bascule.v1.CreateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	35, // 11: bascule.v1.CreateEncryptionKeyResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	1,  // 12: bascule.v1.DescribeEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 13: bascule.v1.UpdateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	35, // 14: bascule.v1.UpdateEncryptionKeyResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	1,  // 15: bascule.v1.ListEncryptionKeysResponse.encryption_keys:type_name -> bascule.v1.EncryptionKey
+	1,  // 16: bascule.v1.RotateEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 17: bascule.v1.EnableKeyRotationResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 18: bascule.v1.DisableKeyRotationResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 19: bascule.v1.DisableEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 20: bascule.v1.EnableEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 21: bascule.v1.ScheduleKeyDeletionResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 22: bascule.v1.CancelKeyDeletionResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	1,  // 23: bascule.v1.DestroyEncryptionKeyResponse.encryption_key:type_name -> bascule.v1.EncryptionKey
+	2,  // 24: bascule.v1.RewrapDataKeysResponse.usage:type_name -> bascule.v1.KeyUsage
+	5,  // 25: bascule.v1.EncryptionKeys.CreateEncryptionKey:input_type -> bascule.v1.CreateEncryptionKeyRequest
+	7,  // 26: bascule.v1.EncryptionKeys.DescribeEncryptionKey:input_type -> bascule.v1.DescribeEncryptionKeyRequest
+	9,  // 27: bascule.v1.EncryptionKeys.UpdateEncryptionKey:input_type -> bascule.v1.UpdateEncryptionKeyRequest
+	11, // 28: bascule.v1.EncryptionKeys.ListEncryptionKeys:input_type -> bascule.v1.ListEncryptionKeysRequest
+	13, // 29: bascule.v1.EncryptionKeys.RotateEncryptionKey:input_type -> bascule.v1.RotateEncryptionKeyRequest
+	15, // 30: bascule.v1.EncryptionKeys.EnableKeyRotation:input_type -> bascule.v1.EnableKeyRotationRequest
+	17, // 31: bascule.v1.EncryptionKeys.DisableKeyRotation:input_type -> bascule.v1.DisableKeyRotationRequest
+	19, // 32: bascule.v1.EncryptionKeys.DisableEncryptionKey:input_type -> bascule.v1.DisableEncryptionKeyRequest
+	21, // 33: bascule.v1.EncryptionKeys.EnableEncryptionKey:input_type -> bascule.v1.EnableEncryptionKeyRequest
+	23, // 34: bascule.v1.EncryptionKeys.ScheduleKeyDeletion:input_type -> bascule.v1.ScheduleKeyDeletionRequest
+	25, // 35: bascule.v1.EncryptionKeys.CancelKeyDeletion:input_type -> bascule.v1.CancelKeyDeletionRequest
+	27, // 36: bascule.v1.EncryptionKeys.DestroyEncryptionKey:input_type -> bascule.v1.DestroyEncryptionKeyRequest
+	29, // 37: bascule.v1.EncryptionKeys.RotateDataKeys:input_type -> bascule.v1.RotateDataKeysRequest
+	31, // 38: bascule.v1.EncryptionKeys.RewrapDataKeys:input_type -> bascule.v1.RewrapDataKeysRequest
+	6,  // 39: bascule.v1.EncryptionKeys.CreateEncryptionKey:output_type -> bascule.v1.CreateEncryptionKeyResponse
+	8,  // 40: bascule.v1.EncryptionKeys.DescribeEncryptionKey:output_type -> bascule.v1.DescribeEncryptionKeyResponse
+	10, // 41: bascule.v1.EncryptionKeys.UpdateEncryptionKey:output_type -> bascule.v1.UpdateEncryptionKeyResponse
+	12, // 42: bascule.v1.EncryptionKeys.ListEncryptionKeys:output_type -> bascule.v1.ListEncryptionKeysResponse
+	14, // 43: bascule.v1.EncryptionKeys.RotateEncryptionKey:output_type -> bascule.v1.RotateEncryptionKeyResponse
+	16, // 44: bascule.v1.EncryptionKeys.EnableKeyRotation:output_type -> bascule.v1.EnableKeyRotationResponse
+	18, // 45: bascule.v1.EncryptionKeys.DisableKeyRotation:output_type -> bascule.v1.DisableKeyRotationResponse
+	20, // 46: bascule.v1.EncryptionKeys.DisableEncryptionKey:output_type -> bascule.v1.DisableEncryptionKeyResponse
+	22, // 47: bascule.v1.EncryptionKeys.EnableEncryptionKey:output_type -> bascule.v1.EnableEncryptionKeyResponse
+	24, // 48: bascule.v1.EncryptionKeys.ScheduleKeyDeletion:output_type -> bascule.v1.ScheduleKeyDeletionResponse
+	26, // 49: bascule.v1.EncryptionKeys.CancelKeyDeletion:output_type -> bascule.v1.CancelKeyDeletionResponse
+	28, // 50: bascule.v1.EncryptionKeys.DestroyEncryptionKey:output_type -> bascule.v1.DestroyEncryptionKeyResponse
+	30, // 51: bascule.v1.EncryptionKeys.RotateDataKeys:output_type -> bascule.v1.RotateDataKeysResponse
+	32, // 52: bascule.v1.EncryptionKeys.RewrapDataKeys:output_type -> bascule.v1.RewrapDataKeysResponse
+	39, // [39:53] is the sub-list for method output_type
+	25, // [25:39] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_encryption_keys_proto_init() }
@@ -2290,16 +2638,16 @@ func file_bascule_v1_encryption_keys_proto_init() {
 	file_bascule_v1_effect_proto_init()
 	file_bascule_v1_json_proto_init()
 	file_bascule_v1_policy_warning_proto_init()
-	file_bascule_v1_encryption_keys_proto_msgTypes[6].OneofWrappers = []any{}
-	file_bascule_v1_encryption_keys_proto_msgTypes[12].OneofWrappers = []any{}
-	file_bascule_v1_encryption_keys_proto_msgTypes[20].OneofWrappers = []any{}
+	file_bascule_v1_encryption_keys_proto_msgTypes[8].OneofWrappers = []any{}
+	file_bascule_v1_encryption_keys_proto_msgTypes[14].OneofWrappers = []any{}
+	file_bascule_v1_encryption_keys_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_v1_encryption_keys_proto_rawDesc), len(file_bascule_v1_encryption_keys_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   29,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,6 +34,7 @@ const (
 	EncryptionKeys_CancelKeyDeletion_FullMethodName     = "/bascule.v1.EncryptionKeys/CancelKeyDeletion"
 	EncryptionKeys_DestroyEncryptionKey_FullMethodName  = "/bascule.v1.EncryptionKeys/DestroyEncryptionKey"
 	EncryptionKeys_RotateDataKeys_FullMethodName        = "/bascule.v1.EncryptionKeys/RotateDataKeys"
+	EncryptionKeys_RewrapDataKeys_FullMethodName        = "/bascule.v1.EncryptionKeys/RewrapDataKeys"
 )
 
 // EncryptionKeysClient is the client API for EncryptionKeys service.
@@ -116,6 +117,13 @@ type EncryptionKeysClient interface {
 	// are also replaced automatically after 30 days. The permission is checked on the resource, or on the cluster for
 	// `all`.
 	RotateDataKeys(ctx context.Context, in *RotateDataKeysRequest, opts ...grpc.CallOption) (*RotateDataKeysResponse, error)
+	// Moves data keys from a key to the one that their resources have now, so that the old key can be given up. The data
+	// is not touched and stays readable. One call moves up to 64 data keys in one step; repeat it until `remaining_count`
+	// is 0. Both keys must be enabled. Also needs `kms:Decrypt` on the old key, and `kms:GenerateDataKey` on the new one.
+	//
+	// Nobody gains access: readers of the moved data still need `kms:Decrypt` on the old key, even after its destruction.
+	// Backups from before the call still need the old key itself.
+	RewrapDataKeys(ctx context.Context, in *RewrapDataKeysRequest, opts ...grpc.CallOption) (*RewrapDataKeysResponse, error)
 }
 
 type encryptionKeysClient struct {
@@ -256,6 +264,16 @@ func (c *encryptionKeysClient) RotateDataKeys(ctx context.Context, in *RotateDat
 	return out, nil
 }
 
+func (c *encryptionKeysClient) RewrapDataKeys(ctx context.Context, in *RewrapDataKeysRequest, opts ...grpc.CallOption) (*RewrapDataKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RewrapDataKeysResponse)
+	err := c.cc.Invoke(ctx, EncryptionKeys_RewrapDataKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // EncryptionKeysServer is the server API for EncryptionKeys service.
 // All implementations must embed UnimplementedEncryptionKeysServer
 // for forward compatibility.
@@ -336,6 +354,13 @@ type EncryptionKeysServer interface {
 	// are also replaced automatically after 30 days. The permission is checked on the resource, or on the cluster for
 	// `all`.
 	RotateDataKeys(context.Context, *RotateDataKeysRequest) (*RotateDataKeysResponse, error)
+	// Moves data keys from a key to the one that their resources have now, so that the old key can be given up. The data
+	// is not touched and stays readable. One call moves up to 64 data keys in one step; repeat it until `remaining_count`
+	// is 0. Both keys must be enabled. Also needs `kms:Decrypt` on the old key, and `kms:GenerateDataKey` on the new one.
+	//
+	// Nobody gains access: readers of the moved data still need `kms:Decrypt` on the old key, even after its destruction.
+	// Backups from before the call still need the old key itself.
+	RewrapDataKeys(context.Context, *RewrapDataKeysRequest) (*RewrapDataKeysResponse, error)
 	mustEmbedUnimplementedEncryptionKeysServer()
 }
 
@@ -384,6 +409,9 @@ func (UnimplementedEncryptionKeysServer) DestroyEncryptionKey(context.Context, *
 }
 func (UnimplementedEncryptionKeysServer) RotateDataKeys(context.Context, *RotateDataKeysRequest) (*RotateDataKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateDataKeys not implemented")
+}
+func (UnimplementedEncryptionKeysServer) RewrapDataKeys(context.Context, *RewrapDataKeysRequest) (*RewrapDataKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RewrapDataKeys not implemented")
 }
 func (UnimplementedEncryptionKeysServer) mustEmbedUnimplementedEncryptionKeysServer() {}
 func (UnimplementedEncryptionKeysServer) testEmbeddedByValue()                        {}
@@ -640,6 +668,24 @@ func _EncryptionKeys_RotateDataKeys_Handler(srv interface{}, ctx context.Context
 	return interceptor(ctx, in, info, handler)
 }
 
+func _EncryptionKeys_RewrapDataKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RewrapDataKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(EncryptionKeysServer).RewrapDataKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: EncryptionKeys_RewrapDataKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(EncryptionKeysServer).RewrapDataKeys(ctx, req.(*RewrapDataKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // EncryptionKeys_ServiceDesc is the grpc.ServiceDesc for EncryptionKeys service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -698,6 +744,10 @@ var EncryptionKeys_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RotateDataKeys",
 			Handler:    _EncryptionKeys_RotateDataKeys_Handler,
+		},
+		{
+			MethodName: "RewrapDataKeys",
+			Handler:    _EncryptionKeys_RewrapDataKeys_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

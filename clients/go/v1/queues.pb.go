@@ -207,7 +207,7 @@ type Queue struct {
 	SqsManagedSseEnabled *bool `protobuf:"varint,28,opt,name=sqs_managed_sse_enabled,json=sqsManagedSseEnabled,proto3,oneof" json:"sqs_managed_sse_enabled,omitempty"`
 	// When its settings or its policy last changed. Absent if they have not changed since the upgrade to 0.3.0.
 	LastModifiedTime *timestamppb.Timestamp `protobuf:"bytes,29,opt,name=last_modified_time,json=lastModifiedTime,proto3" json:"last_modified_time,omitempty"`
-	// Whether it is a FIFO queue. All FIFO queues of an account are in one shard group.
+	// Whether it is a FIFO queue. It has one shard group, or several if it was created with the scope `messageGroup`.
 	//
 	// As a target, a FIFO queue is always ordered, and drops a repeated delivery for 15 minutes. The message group is the
 	// target's `message_group_id`, or else the event's ordering key, or else the event's id. A FIFO queue cannot be the
@@ -461,9 +461,9 @@ func (x *RedriveAllowPolicy) GetSourceQueueArns() []string {
 // and is visible again is moved on the next receive. In a standard queue, the message keeps its age. It restarts its
 // receive count, and gets the attribute `DeadLetterQueueSourceArn`.
 //
-// Both queues must be FIFO queues, or both must be standard queues. In a FIFO dead-letter queue, a group keeps its
-// order, and a message's age starts again. Messages stay in their own queue if the dead-letter queue was deleted, or if
-// a policy denies the move.
+// Both queues must be FIFO queues, or both must be standard queues. In a FIFO dead-letter queue, each group of each
+// source queue keeps its order, and a message's age starts again. Messages stay in their own queue if the dead-letter
+// queue was deleted, or if a policy denies the move.
 type RedrivePolicy struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// ARN of another queue of the account. Required.

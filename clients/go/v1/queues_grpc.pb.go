@@ -107,7 +107,7 @@ type QueuesClient interface {
 	// LIMIT_EXCEEDED if the queue is full.
 	//
 	// A send to a standard queue is not idempotent. If you repeat it after a timeout, the queue may hold the message
-	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in the queue's shard group.
+	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in their shard group.
 	// Each shard group has an equal part of the cluster's limit.
 	SendMessage(ctx context.Context, in *SendMessageRequest, opts ...grpc.CallOption) (*SendMessageResponse, error)
 	// Returns the ARN of a queue if it exists, without counting its messages.
@@ -126,6 +126,9 @@ type QueuesClient interface {
 	ListDeadLetterSourceQueues(ctx context.Context, in *ListDeadLetterSourceQueuesRequest, opts ...grpc.CallOption) (*ListDeadLetterSourceQueuesResponse, error)
 	// Starts moving the visible messages of a dead-letter queue. Each becomes a new message of its destination, and is in
 	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task.
+	//
+	// The exception is a move to a FIFO queue that is not the message's source. It can store the new message before it
+	// deletes the old one. If that is interrupted for more than 15 minutes, the destination gets the message twice.
 	//
 	// A task moves as many messages as are visible when it starts, oldest first within each shard group. So it ends even
 	// if the messages keep failing and coming back. Both queues must be FIFO queues, or both must be standard queues. A
@@ -454,7 +457,7 @@ type QueuesServer interface {
 	// LIMIT_EXCEEDED if the queue is full.
 	//
 	// A send to a standard queue is not idempotent. If you repeat it after a timeout, the queue may hold the message
-	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in the queue's shard group.
+	// twice. The deduplication ids of a FIFO queue count against the account's share of ids in their shard group.
 	// Each shard group has an equal part of the cluster's limit.
 	SendMessage(context.Context, *SendMessageRequest) (*SendMessageResponse, error)
 	// Returns the ARN of a queue if it exists, without counting its messages.
@@ -473,6 +476,9 @@ type QueuesServer interface {
 	ListDeadLetterSourceQueues(context.Context, *ListDeadLetterSourceQueuesRequest) (*ListDeadLetterSourceQueuesResponse, error)
 	// Starts moving the visible messages of a dead-letter queue. Each becomes a new message of its destination, and is in
 	// exactly one of the two queues at any time. Fails with ILLEGAL_STATUS while the queue has an unfinished task.
+	//
+	// The exception is a move to a FIFO queue that is not the message's source. It can store the new message before it
+	// deletes the old one. If that is interrupted for more than 15 minutes, the destination gets the message twice.
 	//
 	// A task moves as many messages as are visible when it starts, oldest first within each shard group. So it ends even
 	// if the messages keep failing and coming back. Both queues must be FIFO queues, or both must be standard queues. A

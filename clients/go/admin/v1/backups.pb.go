@@ -52,8 +52,10 @@ type Backup struct {
 	RecoveryKeyId *string `protobuf:"bytes,11,opt,name=recovery_key_id,json=recoveryKeyId,proto3,oneof" json:"recovery_key_id,omitempty"`
 	// The groups that had no leader, so that acknowledged writes may be missing. Only an emergency backup has any.
 	IncompleteGroups []*IncompleteGroup `protobuf:"bytes,20,rep,name=incomplete_groups,json=incompleteGroups,proto3" json:"incomplete_groups,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// For a scheduled backup: the size of all its parts, including those that it shares. Releases before 0.5.0 omit it.
+	PartsBytes    *uint64 `protobuf:"varint,240,opt,name=parts_bytes,json=partsBytes,proto3,oneof" json:"parts_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Backup) Reset() {
@@ -168,6 +170,13 @@ func (x *Backup) GetIncompleteGroups() []*IncompleteGroup {
 		return x.IncompleteGroups
 	}
 	return nil
+}
+
+func (x *Backup) GetPartsBytes() uint64 {
+	if x != nil && x.PartsBytes != nil {
+		return *x.PartsBytes
+	}
+	return 0
 }
 
 // What a backup holds, in all accounts.
@@ -303,7 +312,9 @@ type BackupReport struct {
 	// The audit records that the backup lacks, or may lack. For a scheduled backup, only verifying lists them.
 	AuditGaps []string `protobuf:"bytes,13,rep,name=audit_gaps,json=auditGaps,proto3" json:"audit_gaps,omitempty"`
 	// After verifying or restoring: the file or URL that was read.
-	File          string `protobuf:"bytes,14,opt,name=file,proto3" json:"file,omitempty"`
+	File string `protobuf:"bytes,14,opt,name=file,proto3" json:"file,omitempty"`
+	// After restoring with `--skip-damaged`: what was lost. Unset if nothing was.
+	Salvage       *Salvage `protobuf:"bytes,240,opt,name=salvage,proto3" json:"salvage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -401,6 +412,87 @@ func (x *BackupReport) GetFile() string {
 	return ""
 }
 
+func (x *BackupReport) GetSalvage() *Salvage {
+	if x != nil {
+		return x.Salvage
+	}
+	return nil
+}
+
+// What a restore has left out of a damaged backup.
+type Salvage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many parts or records could not be read.
+	DamagedCount uint64 `protobuf:"varint,1,opt,name=damaged_count,json=damagedCount,proto3" json:"damaged_count,omitempty"`
+	// What is wrong with the first 100 of them.
+	Damage []string `protobuf:"bytes,2,rep,name=damage,proto3" json:"damage,omitempty"`
+	// The shard groups that may lack events and messages. They deliver their pending events to all targets again.
+	RebuiltGroups []uint32 `protobuf:"varint,3,rep,packed,name=rebuilt_groups,json=rebuiltGroups,proto3" json:"rebuilt_groups,omitempty"`
+	// The messages, dead letters and pending events that were dropped because only their payload was lost. Those that
+	// were lost whole cannot be counted.
+	DroppedPayloads uint64 `protobuf:"varint,4,opt,name=dropped_payloads,json=droppedPayloads,proto3" json:"dropped_payloads,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Salvage) Reset() {
+	*x = Salvage{}
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Salvage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Salvage) ProtoMessage() {}
+
+func (x *Salvage) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Salvage.ProtoReflect.Descriptor instead.
+func (*Salvage) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Salvage) GetDamagedCount() uint64 {
+	if x != nil {
+		return x.DamagedCount
+	}
+	return 0
+}
+
+func (x *Salvage) GetDamage() []string {
+	if x != nil {
+		return x.Damage
+	}
+	return nil
+}
+
+func (x *Salvage) GetRebuiltGroups() []uint32 {
+	if x != nil {
+		return x.RebuiltGroups
+	}
+	return nil
+}
+
+func (x *Salvage) GetDroppedPayloads() uint64 {
+	if x != nil {
+		return x.DroppedPayloads
+	}
+	return 0
+}
+
 // Request for a backup.
 type CreateBackupRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -410,7 +502,7 @@ type CreateBackupRequest struct {
 
 func (x *CreateBackupRequest) Reset() {
 	*x = CreateBackupRequest{}
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[3]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +514,7 @@ func (x *CreateBackupRequest) String() string {
 func (*CreateBackupRequest) ProtoMessage() {}
 
 func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[3]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +527,7 @@ func (x *CreateBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupRequest.ProtoReflect.Descriptor instead.
 func (*CreateBackupRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{3}
+	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{4}
 }
 
 // The next part of a backup file.
@@ -451,7 +543,7 @@ type CreateBackupResponse struct {
 
 func (x *CreateBackupResponse) Reset() {
 	*x = CreateBackupResponse{}
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +555,7 @@ func (x *CreateBackupResponse) String() string {
 func (*CreateBackupResponse) ProtoMessage() {}
 
 func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +568,7 @@ func (x *CreateBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBackupResponse.ProtoReflect.Descriptor instead.
 func (*CreateBackupResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{4}
+	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *CreateBackupResponse) GetData() []byte {
@@ -502,7 +594,7 @@ type CreateEmergencyBackupRequest struct {
 
 func (x *CreateEmergencyBackupRequest) Reset() {
 	*x = CreateEmergencyBackupRequest{}
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -514,7 +606,7 @@ func (x *CreateEmergencyBackupRequest) String() string {
 func (*CreateEmergencyBackupRequest) ProtoMessage() {}
 
 func (x *CreateEmergencyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -527,7 +619,7 @@ func (x *CreateEmergencyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateEmergencyBackupRequest.ProtoReflect.Descriptor instead.
 func (*CreateEmergencyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{5}
+	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{6}
 }
 
 // The next part of a backup file.
@@ -543,7 +635,7 @@ type CreateEmergencyBackupResponse struct {
 
 func (x *CreateEmergencyBackupResponse) Reset() {
 	*x = CreateEmergencyBackupResponse{}
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -555,7 +647,7 @@ func (x *CreateEmergencyBackupResponse) String() string {
 func (*CreateEmergencyBackupResponse) ProtoMessage() {}
 
 func (x *CreateEmergencyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_backups_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_backups_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -568,7 +660,7 @@ func (x *CreateEmergencyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateEmergencyBackupResponse.ProtoReflect.Descriptor instead.
 func (*CreateEmergencyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{6}
+	return file_bascule_admin_v1_backups_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *CreateEmergencyBackupResponse) GetData() []byte {
@@ -589,7 +681,7 @@ var File_bascule_admin_v1_backups_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\n" +
-	"\x1ebascule/admin/v1/backups.proto\x12\x10bascule.admin.v1\x1a\x1fbascule/admin/v1/recovery.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe4\x03\n" +
+	"\x1ebascule/admin/v1/backups.proto\x12\x10bascule.admin.v1\x1a\x1fbascule/admin/v1/recovery.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x9b\x04\n" +
 	"\x06Backup\x12\x1b\n" +
 	"\tbackup_id\x18\x01 \x01(\tR\bbackupId\x12\x1d\n" +
 	"\n" +
@@ -604,8 +696,11 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\aaccount\x18\n" +
 	" \x01(\tR\aaccount\x12+\n" +
 	"\x0frecovery_key_id\x18\v \x01(\tH\x00R\rrecoveryKeyId\x88\x01\x01\x12N\n" +
-	"\x11incomplete_groups\x18\x14 \x03(\v2!.bascule.admin.v1.IncompleteGroupR\x10incompleteGroupsB\x12\n" +
-	"\x10_recovery_key_id\"\x8d\x02\n" +
+	"\x11incomplete_groups\x18\x14 \x03(\v2!.bascule.admin.v1.IncompleteGroupR\x10incompleteGroups\x12%\n" +
+	"\vparts_bytes\x18\xf0\x01 \x01(\x04H\x01R\n" +
+	"partsBytes\x88\x01\x01B\x12\n" +
+	"\x10_recovery_key_idB\x0e\n" +
+	"\f_parts_bytes\"\x8d\x02\n" +
 	"\x0eBackupContents\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x04R\x04rows\x12\x1f\n" +
 	"\vevent_buses\x18\x02 \x01(\x04R\n" +
@@ -615,7 +710,7 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\x0epending_events\x18\x05 \x01(\x04R\rpendingEvents\x12%\n" +
 	"\x0equeue_messages\x18\x06 \x01(\x04R\rqueueMessages\x12!\n" +
 	"\fdead_letters\x18\a \x01(\x04R\vdeadLetters\x12'\n" +
-	"\x0farchived_events\x18\b \x01(\x04R\x0earchivedEvents\"\xef\x03\n" +
+	"\x0farchived_events\x18\b \x01(\x04R\x0earchivedEvents\"\xa5\x04\n" +
 	"\fBackupReport\x120\n" +
 	"\x06backup\x18\x01 \x01(\v2\x18.bascule.admin.v1.BackupR\x06backup\x12<\n" +
 	"\bcontents\x18\x02 \x01(\v2 .bascule.admin.v1.BackupContentsR\bcontents\x122\n" +
@@ -626,10 +721,16 @@ const file_bascule_admin_v1_backups_proto_rawDesc = "" +
 	"\x0eaudit_segments\x18\f \x01(\x04R\rauditSegments\x12\x1d\n" +
 	"\n" +
 	"audit_gaps\x18\r \x03(\tR\tauditGaps\x12\x12\n" +
-	"\x04file\x18\x0e \x01(\tR\x04fileB\x15\n" +
+	"\x04file\x18\x0e \x01(\tR\x04file\x124\n" +
+	"\asalvage\x18\xf0\x01 \x01(\v2\x19.bascule.admin.v1.SalvageR\asalvageB\x15\n" +
 	"\x13_decrypted_payloadsB\x17\n" +
 	"\x15_payloads_without_keyB\x1a\n" +
-	"\x18_missing_archived_events\"\x15\n" +
+	"\x18_missing_archived_events\"\x98\x01\n" +
+	"\aSalvage\x12#\n" +
+	"\rdamaged_count\x18\x01 \x01(\x04R\fdamagedCount\x12\x16\n" +
+	"\x06damage\x18\x02 \x03(\tR\x06damage\x12%\n" +
+	"\x0erebuilt_groups\x18\x03 \x03(\rR\rrebuiltGroups\x12)\n" +
+	"\x10dropped_payloads\x18\x04 \x01(\x04R\x0fdroppedPayloads\"\x15\n" +
 	"\x13CreateBackupRequest\"b\n" +
 	"\x14CreateBackupResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x126\n" +
@@ -654,34 +755,36 @@ func file_bascule_admin_v1_backups_proto_rawDescGZIP() []byte {
 	return file_bascule_admin_v1_backups_proto_rawDescData
 }
 
-var file_bascule_admin_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_bascule_admin_v1_backups_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_bascule_admin_v1_backups_proto_goTypes = []any{
 	(*Backup)(nil),                        // 0: bascule.admin.v1.Backup
 	(*BackupContents)(nil),                // 1: bascule.admin.v1.BackupContents
 	(*BackupReport)(nil),                  // 2: bascule.admin.v1.BackupReport
-	(*CreateBackupRequest)(nil),           // 3: bascule.admin.v1.CreateBackupRequest
-	(*CreateBackupResponse)(nil),          // 4: bascule.admin.v1.CreateBackupResponse
-	(*CreateEmergencyBackupRequest)(nil),  // 5: bascule.admin.v1.CreateEmergencyBackupRequest
-	(*CreateEmergencyBackupResponse)(nil), // 6: bascule.admin.v1.CreateEmergencyBackupResponse
-	(*timestamppb.Timestamp)(nil),         // 7: google.protobuf.Timestamp
-	(*IncompleteGroup)(nil),               // 8: bascule.admin.v1.IncompleteGroup
+	(*Salvage)(nil),                       // 3: bascule.admin.v1.Salvage
+	(*CreateBackupRequest)(nil),           // 4: bascule.admin.v1.CreateBackupRequest
+	(*CreateBackupResponse)(nil),          // 5: bascule.admin.v1.CreateBackupResponse
+	(*CreateEmergencyBackupRequest)(nil),  // 6: bascule.admin.v1.CreateEmergencyBackupRequest
+	(*CreateEmergencyBackupResponse)(nil), // 7: bascule.admin.v1.CreateEmergencyBackupResponse
+	(*timestamppb.Timestamp)(nil),         // 8: google.protobuf.Timestamp
+	(*IncompleteGroup)(nil),               // 9: bascule.admin.v1.IncompleteGroup
 }
 var file_bascule_admin_v1_backups_proto_depIdxs = []int32{
-	7, // 0: bascule.admin.v1.Backup.creation_time:type_name -> google.protobuf.Timestamp
-	8, // 1: bascule.admin.v1.Backup.incomplete_groups:type_name -> bascule.admin.v1.IncompleteGroup
+	8, // 0: bascule.admin.v1.Backup.creation_time:type_name -> google.protobuf.Timestamp
+	9, // 1: bascule.admin.v1.Backup.incomplete_groups:type_name -> bascule.admin.v1.IncompleteGroup
 	0, // 2: bascule.admin.v1.BackupReport.backup:type_name -> bascule.admin.v1.Backup
 	1, // 3: bascule.admin.v1.BackupReport.contents:type_name -> bascule.admin.v1.BackupContents
-	2, // 4: bascule.admin.v1.CreateBackupResponse.report:type_name -> bascule.admin.v1.BackupReport
-	2, // 5: bascule.admin.v1.CreateEmergencyBackupResponse.report:type_name -> bascule.admin.v1.BackupReport
-	3, // 6: bascule.admin.v1.Backups.CreateBackup:input_type -> bascule.admin.v1.CreateBackupRequest
-	5, // 7: bascule.admin.v1.Backups.CreateEmergencyBackup:input_type -> bascule.admin.v1.CreateEmergencyBackupRequest
-	4, // 8: bascule.admin.v1.Backups.CreateBackup:output_type -> bascule.admin.v1.CreateBackupResponse
-	6, // 9: bascule.admin.v1.Backups.CreateEmergencyBackup:output_type -> bascule.admin.v1.CreateEmergencyBackupResponse
-	8, // [8:10] is the sub-list for method output_type
-	6, // [6:8] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	3, // 4: bascule.admin.v1.BackupReport.salvage:type_name -> bascule.admin.v1.Salvage
+	2, // 5: bascule.admin.v1.CreateBackupResponse.report:type_name -> bascule.admin.v1.BackupReport
+	2, // 6: bascule.admin.v1.CreateEmergencyBackupResponse.report:type_name -> bascule.admin.v1.BackupReport
+	4, // 7: bascule.admin.v1.Backups.CreateBackup:input_type -> bascule.admin.v1.CreateBackupRequest
+	6, // 8: bascule.admin.v1.Backups.CreateEmergencyBackup:input_type -> bascule.admin.v1.CreateEmergencyBackupRequest
+	5, // 9: bascule.admin.v1.Backups.CreateBackup:output_type -> bascule.admin.v1.CreateBackupResponse
+	7, // 10: bascule.admin.v1.Backups.CreateEmergencyBackup:output_type -> bascule.admin.v1.CreateEmergencyBackupResponse
+	9, // [9:11] is the sub-list for method output_type
+	7, // [7:9] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_backups_proto_init() }
@@ -698,7 +801,7 @@ func file_bascule_admin_v1_backups_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_backups_proto_rawDesc), len(file_bascule_admin_v1_backups_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -614,7 +614,7 @@ type Node struct {
 	Address string `protobuf:"bytes,5,opt,name=address,proto3" json:"address,omitempty"`
 	// Client API address, `host:port`.
 	ApiAddress string `protobuf:"bytes,6,opt,name=api_address,json=apiAddress,proto3" json:"api_address,omitempty"`
-	// DNS names and addresses of its certificate.
+	// DNS names and addresses of its certificate. Only the first 16 are listed.
 	Names []string `protobuf:"bytes,7,rep,name=names,proto3" json:"names,omitempty"`
 	// The build version that the node last reported.
 	Build string `protobuf:"bytes,8,opt,name=build,proto3" json:"build,omitempty"`
@@ -1395,12 +1395,16 @@ type DescribeClusterResponse struct {
 	// Certificates known to the responding node that expire soon and are not renewed automatically, earliest expiry
 	// first.
 	EndingCertificates []*EndingCertificate `protobuf:"bytes,9,rep,name=ending_certificates,json=endingCertificates,proto3" json:"ending_certificates,omitempty"`
+	// The nodes that cannot sign at the cluster's signer, or that hold the CA's key although there is a signer.
+	SignerProblems []*SignerProblem `protobuf:"bytes,200,rep,name=signer_problems,json=signerProblems,proto3" json:"signer_problems,omitempty"`
 	// True if the responding node could not reach a majority. The response is then its last known state, and has no plan.
 	MajorityUnconfirmed bool `protobuf:"varint,10,opt,name=majority_unconfirmed,json=majorityUnconfirmed,proto3" json:"majority_unconfirmed,omitempty"`
 	// Damage and repairs of each node that reports them, ordered by node id.
 	Storage []*NodeStorage `protobuf:"bytes,20,rep,name=storage,proto3" json:"storage,omitempty"`
 	// Set from a rotation, which every removal of a node starts, until the old keys are retired.
 	AcceptsOldKeys *bool `protobuf:"varint,32,opt,name=accepts_old_keys,json=acceptsOldKeys,proto3,oneof" json:"accepts_old_keys,omitempty"`
+	// When the cluster retires the keys that a removed node has; absent if there are none.
+	KeyRetirementTime *timestamppb.Timestamp `protobuf:"bytes,210,opt,name=key_retirement_time,json=keyRetirementTime,proto3" json:"key_retirement_time,omitempty"`
 	// Set if the responding node has `backup.location`.
 	Backups *ScheduledBackups `protobuf:"bytes,33,opt,name=backups,proto3" json:"backups,omitempty"`
 	// The links to other regions that are down or missing while events wait for them, or may wait.
@@ -1411,7 +1415,11 @@ type DescribeClusterResponse struct {
 	// How many shard groups there are, and how many there will be.
 	Growth *Growth `protobuf:"bytes,36,opt,name=growth,proto3" json:"growth,omitempty"`
 	// The stages of nodes that have been near their limit for much of the last minute, ordered by node id.
-	NearLimits    []*NearLimit `protobuf:"bytes,37,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`
+	NearLimits []*NearLimit `protobuf:"bytes,37,rep,name=near_limits,json=nearLimits,proto3" json:"near_limits,omitempty"`
+	// How many customer-managed keys the provider `local` has, not counting destroyed ones. No backup holds them.
+	LocalKeyCount uint64 `protobuf:"varint,240,opt,name=local_key_count,json=localKeyCount,proto3" json:"local_key_count,omitempty"`
+	// The seal of each sealed node that can be reached and reports it, ordered by node id.
+	Seals         []*NodeSeal `protobuf:"bytes,230,rep,name=seals,proto3" json:"seals,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1523,6 +1531,13 @@ func (x *DescribeClusterResponse) GetEndingCertificates() []*EndingCertificate {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetSignerProblems() []*SignerProblem {
+	if x != nil {
+		return x.SignerProblems
+	}
+	return nil
+}
+
 func (x *DescribeClusterResponse) GetMajorityUnconfirmed() bool {
 	if x != nil {
 		return x.MajorityUnconfirmed
@@ -1542,6 +1557,13 @@ func (x *DescribeClusterResponse) GetAcceptsOldKeys() bool {
 		return *x.AcceptsOldKeys
 	}
 	return false
+}
+
+func (x *DescribeClusterResponse) GetKeyRetirementTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.KeyRetirementTime
+	}
+	return nil
 }
 
 func (x *DescribeClusterResponse) GetBackups() *ScheduledBackups {
@@ -1579,6 +1601,148 @@ func (x *DescribeClusterResponse) GetNearLimits() []*NearLimit {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetLocalKeyCount() uint64 {
+	if x != nil {
+		return x.LocalKeyCount
+	}
+	return 0
+}
+
+func (x *DescribeClusterResponse) GetSeals() []*NodeSeal {
+	if x != nil {
+		return x.Seals
+	}
+	return nil
+}
+
+// The result of a node's last check that it could open its seal at the next start.
+type NodeSeal struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// When the check ended, by the node's clock. Absent before the first one.
+	CheckTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=check_time,json=checkTime,proto3" json:"check_time,omitempty"`
+	// Why the node could not open its seal; empty if it could.
+	UnsealError string `protobuf:"bytes,3,opt,name=unseal_error,json=unsealError,proto3" json:"unseal_error,omitempty"`
+	// Why its key files may still need an old version of the provider's key; empty if they do not.
+	RewrapError   string `protobuf:"bytes,4,opt,name=rewrap_error,json=rewrapError,proto3" json:"rewrap_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeSeal) Reset() {
+	*x = NodeSeal{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeSeal) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeSeal) ProtoMessage() {}
+
+func (x *NodeSeal) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeSeal.ProtoReflect.Descriptor instead.
+func (*NodeSeal) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *NodeSeal) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *NodeSeal) GetCheckTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.CheckTime
+	}
+	return nil
+}
+
+func (x *NodeSeal) GetUnsealError() string {
+	if x != nil {
+		return x.UnsealError
+	}
+	return ""
+}
+
+func (x *NodeSeal) GetRewrapError() string {
+	if x != nil {
+		return x.RewrapError
+	}
+	return ""
+}
+
+// A node's problem with the signer. Each node checks every minute.
+type SignerProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// What is wrong, and what to do.
+	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SignerProblem) Reset() {
+	*x = SignerProblem{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SignerProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SignerProblem) ProtoMessage() {}
+
+func (x *SignerProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SignerProblem.ProtoReflect.Descriptor instead.
+func (*SignerProblem) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SignerProblem) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *SignerProblem) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // The numbers of shard groups. A growth has ended when each count is as wanted, and no slot is moving.
 type Growth struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1599,7 +1763,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1611,7 +1775,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1624,7 +1788,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Growth) GetGroupCount() uint32 {
@@ -1677,7 +1841,7 @@ type NearLimit struct {
 
 func (x *NearLimit) Reset() {
 	*x = NearLimit{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1853,7 @@ func (x *NearLimit) String() string {
 func (*NearLimit) ProtoMessage() {}
 
 func (x *NearLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1866,7 @@ func (x *NearLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NearLimit.ProtoReflect.Descriptor instead.
 func (*NearLimit) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NearLimit) GetNodeId() uint64 {
@@ -1744,7 +1908,7 @@ type GrowClusterRequest struct {
 
 func (x *GrowClusterRequest) Reset() {
 	*x = GrowClusterRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1756,7 +1920,7 @@ func (x *GrowClusterRequest) String() string {
 func (*GrowClusterRequest) ProtoMessage() {}
 
 func (x *GrowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1769,7 +1933,7 @@ func (x *GrowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowClusterRequest.ProtoReflect.Descriptor instead.
 func (*GrowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *GrowClusterRequest) GetGroupCount() uint32 {
@@ -1813,7 +1977,7 @@ type GrowClusterResponse struct {
 
 func (x *GrowClusterResponse) Reset() {
 	*x = GrowClusterResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1825,7 +1989,7 @@ func (x *GrowClusterResponse) String() string {
 func (*GrowClusterResponse) ProtoMessage() {}
 
 func (x *GrowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1838,7 +2002,7 @@ func (x *GrowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowClusterResponse.ProtoReflect.Descriptor instead.
 func (*GrowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GrowClusterResponse) GetGrowth() *Growth {
@@ -1870,7 +2034,7 @@ type DownLink struct {
 
 func (x *DownLink) Reset() {
 	*x = DownLink{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1882,7 +2046,7 @@ func (x *DownLink) String() string {
 func (*DownLink) ProtoMessage() {}
 
 func (x *DownLink) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1895,7 +2059,7 @@ func (x *DownLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownLink.ProtoReflect.Descriptor instead.
 func (*DownLink) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DownLink) GetRegion() string {
@@ -1955,13 +2119,19 @@ type ScheduledBackups struct {
 	Failure string `protobuf:"bytes,8,opt,name=failure,proto3" json:"failure,omitempty"`
 	// How much a running backup has saved. Unset if none has been running for ten seconds.
 	ProgressBytes *uint64 `protobuf:"varint,9,opt,name=progress_bytes,json=progressBytes,proto3,oneof" json:"progress_bytes,omitempty"`
+	// Set for a day after a backup has found damaged parts, and for as long as a kept backup lists one.
+	Damage *BackupDamage `protobuf:"bytes,240,opt,name=damage,proto3" json:"damage,omitempty"`
+	// How many old files or objects the location has refused to delete. Each backup tries again.
+	LockedObjects uint64 `protobuf:"varint,241,opt,name=locked_objects,json=lockedObjects,proto3" json:"locked_objects,omitempty"`
+	// The first of those refusals.
+	Refusal       *string `protobuf:"bytes,242,opt,name=refusal,proto3,oneof" json:"refusal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1973,7 +2143,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1986,7 +2156,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ScheduledBackups) GetLocation() string {
@@ -2052,6 +2222,100 @@ func (x *ScheduledBackups) GetProgressBytes() uint64 {
 	return 0
 }
 
+func (x *ScheduledBackups) GetDamage() *BackupDamage {
+	if x != nil {
+		return x.Damage
+	}
+	return nil
+}
+
+func (x *ScheduledBackups) GetLockedObjects() uint64 {
+	if x != nil {
+		return x.LockedObjects
+	}
+	return 0
+}
+
+func (x *ScheduledBackups) GetRefusal() string {
+	if x != nil && x.Refusal != nil {
+		return *x.Refusal
+	}
+	return ""
+}
+
+// Damage at the location of scheduled backups.
+type BackupDamage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When a backup last found missing or damaged parts. It stored again those that it needed.
+	FoundTime *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=found_time,json=foundTime,proto3" json:"found_time,omitempty"`
+	// How many it found.
+	Parts uint64 `protobuf:"varint,2,opt,name=parts,proto3" json:"parts,omitempty"`
+	// How many kept backups still list such a part.
+	SpoiledBackups uint64 `protobuf:"varint,3,opt,name=spoiled_backups,json=spoiledBackups,proto3" json:"spoiled_backups,omitempty"`
+	// The name of the newest of them, or empty.
+	NewestSpoiled string `protobuf:"bytes,4,opt,name=newest_spoiled,json=newestSpoiled,proto3" json:"newest_spoiled,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupDamage) Reset() {
+	*x = BackupDamage{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupDamage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupDamage) ProtoMessage() {}
+
+func (x *BackupDamage) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupDamage.ProtoReflect.Descriptor instead.
+func (*BackupDamage) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *BackupDamage) GetFoundTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.FoundTime
+	}
+	return nil
+}
+
+func (x *BackupDamage) GetParts() uint64 {
+	if x != nil {
+		return x.Parts
+	}
+	return 0
+}
+
+func (x *BackupDamage) GetSpoiledBackups() uint64 {
+	if x != nil {
+		return x.SpoiledBackups
+	}
+	return 0
+}
+
+func (x *BackupDamage) GetNewestSpoiled() string {
+	if x != nil {
+		return x.NewestSpoiled
+	}
+	return ""
+}
+
 // What a node knows about damage in its files.
 type NodeStorage struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2079,7 +2343,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2355,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2368,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodeStorage) GetNodeId() uint64 {
@@ -2173,7 +2437,7 @@ type IncompleteArchive struct {
 
 func (x *IncompleteArchive) Reset() {
 	*x = IncompleteArchive{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2449,7 @@ func (x *IncompleteArchive) String() string {
 func (*IncompleteArchive) ProtoMessage() {}
 
 func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2462,7 @@ func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteArchive.ProtoReflect.Descriptor instead.
 func (*IncompleteArchive) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *IncompleteArchive) GetArchiveArn() string {
@@ -2252,7 +2516,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2264,7 +2528,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2277,7 +2541,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Upgrade) GetLevel() uint32 {
@@ -2342,7 +2606,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2354,7 +2618,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2367,7 +2631,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *FinishUpgradeRequest) GetRequestId() string {
@@ -2397,7 +2661,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2673,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2686,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -2454,7 +2718,7 @@ type ListUpgradeChangesRequest struct {
 
 func (x *ListUpgradeChangesRequest) Reset() {
 	*x = ListUpgradeChangesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2466,7 +2730,7 @@ func (x *ListUpgradeChangesRequest) String() string {
 func (*ListUpgradeChangesRequest) ProtoMessage() {}
 
 func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2479,7 +2743,7 @@ func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListUpgradeChangesRequest) GetPageSize() uint32 {
@@ -2519,7 +2783,7 @@ type ListUpgradeChangesResponse struct {
 
 func (x *ListUpgradeChangesResponse) Reset() {
 	*x = ListUpgradeChangesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2795,7 @@ func (x *ListUpgradeChangesResponse) String() string {
 func (*ListUpgradeChangesResponse) ProtoMessage() {}
 
 func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2808,7 @@ func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
@@ -2583,7 +2847,7 @@ type OutcomeChange struct {
 
 func (x *OutcomeChange) Reset() {
 	*x = OutcomeChange{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2595,7 +2859,7 @@ func (x *OutcomeChange) String() string {
 func (*OutcomeChange) ProtoMessage() {}
 
 func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2608,7 +2872,7 @@ func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeChange.ProtoReflect.Descriptor instead.
 func (*OutcomeChange) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OutcomeChange) GetArn() string {
@@ -2641,7 +2905,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2653,7 +2917,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2666,7 +2930,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 // The upgrade is held.
@@ -2680,7 +2944,7 @@ type HoldUpgradeResponse struct {
 
 func (x *HoldUpgradeResponse) Reset() {
 	*x = HoldUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2692,7 +2956,7 @@ func (x *HoldUpgradeResponse) String() string {
 func (*HoldUpgradeResponse) ProtoMessage() {}
 
 func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2705,7 +2969,7 @@ func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HoldUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2724,7 +2988,7 @@ type ResumeUpgradeRequest struct {
 
 func (x *ResumeUpgradeRequest) Reset() {
 	*x = ResumeUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2736,7 +3000,7 @@ func (x *ResumeUpgradeRequest) String() string {
 func (*ResumeUpgradeRequest) ProtoMessage() {}
 
 func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2749,7 +3013,7 @@ func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 // The upgrade is resumed.
@@ -2763,7 +3027,7 @@ type ResumeUpgradeResponse struct {
 
 func (x *ResumeUpgradeResponse) Reset() {
 	*x = ResumeUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +3039,7 @@ func (x *ResumeUpgradeResponse) String() string {
 func (*ResumeUpgradeResponse) ProtoMessage() {}
 
 func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +3052,7 @@ func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ResumeUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2817,7 +3081,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2829,7 +3093,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2842,7 +3106,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *NodeDisk) GetNodeId() uint64 {
@@ -2897,7 +3161,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +3173,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3186,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListNodesRequest) GetIncludeGone() bool {
@@ -2966,7 +3230,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3242,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3255,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3027,7 +3291,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3303,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3316,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *JoinToken) GetId() string {
@@ -3107,7 +3371,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3383,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3396,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateJoinTokenRequest) GetZone() string {
@@ -3179,7 +3443,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3191,7 +3455,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3204,7 +3468,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateJoinTokenResponse) GetJoinToken() *JoinToken {
@@ -3243,7 +3507,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3519,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3532,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ListJoinTokensRequest) GetPageSize() uint32 {
@@ -3305,7 +3569,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3581,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3594,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListJoinTokensResponse) GetJoinTokens() []*JoinToken {
@@ -3362,7 +3626,7 @@ type DeleteJoinTokenRequest struct {
 
 func (x *DeleteJoinTokenRequest) Reset() {
 	*x = DeleteJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3374,7 +3638,7 @@ func (x *DeleteJoinTokenRequest) String() string {
 func (*DeleteJoinTokenRequest) ProtoMessage() {}
 
 func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3387,7 +3651,7 @@ func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DeleteJoinTokenRequest) GetTokenId() string {
@@ -3422,7 +3686,7 @@ type DeleteJoinTokenResponse struct {
 
 func (x *DeleteJoinTokenResponse) Reset() {
 	*x = DeleteJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3434,7 +3698,7 @@ func (x *DeleteJoinTokenResponse) String() string {
 func (*DeleteJoinTokenResponse) ProtoMessage() {}
 
 func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3447,7 +3711,7 @@ func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteJoinTokenResponse) GetControlIndex() uint64 {
@@ -3472,7 +3736,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3484,7 +3748,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3497,7 +3761,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DrainNodeRequest) GetNodeId() uint64 {
@@ -3536,7 +3800,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3548,7 +3812,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3561,7 +3825,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DrainNodeResponse) GetNode() *Node {
@@ -3600,7 +3864,7 @@ type ResumeNodeRequest struct {
 
 func (x *ResumeNodeRequest) Reset() {
 	*x = ResumeNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3612,7 +3876,7 @@ func (x *ResumeNodeRequest) String() string {
 func (*ResumeNodeRequest) ProtoMessage() {}
 
 func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3625,7 +3889,7 @@ func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ResumeNodeRequest) GetNodeId() uint64 {
@@ -3664,7 +3928,7 @@ type ResumeNodeResponse struct {
 
 func (x *ResumeNodeResponse) Reset() {
 	*x = ResumeNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3676,7 +3940,7 @@ func (x *ResumeNodeResponse) String() string {
 func (*ResumeNodeResponse) ProtoMessage() {}
 
 func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3689,7 +3953,7 @@ func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResumeNodeResponse) GetNode() *Node {
@@ -3731,7 +3995,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3743,7 +4007,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3756,7 +4020,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -3804,7 +4068,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +4080,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +4093,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -3871,7 +4135,7 @@ type CanStopNodeRequest struct {
 
 func (x *CanStopNodeRequest) Reset() {
 	*x = CanStopNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3883,7 +4147,7 @@ func (x *CanStopNodeRequest) String() string {
 func (*CanStopNodeRequest) ProtoMessage() {}
 
 func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3896,7 +4160,7 @@ func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeRequest.ProtoReflect.Descriptor instead.
 func (*CanStopNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CanStopNodeRequest) GetNodeId() uint64 {
@@ -3921,7 +4185,7 @@ type CanStopNodeResponse struct {
 
 func (x *CanStopNodeResponse) Reset() {
 	*x = CanStopNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3933,7 +4197,7 @@ func (x *CanStopNodeResponse) String() string {
 func (*CanStopNodeResponse) ProtoMessage() {}
 
 func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3946,7 +4210,7 @@ func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeResponse.ProtoReflect.Descriptor instead.
 func (*CanStopNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CanStopNodeResponse) GetCanStop() bool {
@@ -4072,7 +4336,8 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\xa2\b\n" +
+	"\x16DescribeClusterRequest\"\x9c\n" +
+	"\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -4085,19 +4350,32 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\x04plan\x18\x06 \x01(\v2\x16.bascule.admin.v1.PlanR\x04plan\x120\n" +
 	"\x05disks\x18\b \x03(\v2\x1a.bascule.admin.v1.NodeDiskR\x05disks\x123\n" +
 	"\aupgrade\x18\a \x01(\v2\x19.bascule.admin.v1.UpgradeR\aupgrade\x12T\n" +
-	"\x13ending_certificates\x18\t \x03(\v2#.bascule.admin.v1.EndingCertificateR\x12endingCertificates\x121\n" +
+	"\x13ending_certificates\x18\t \x03(\v2#.bascule.admin.v1.EndingCertificateR\x12endingCertificates\x12I\n" +
+	"\x0fsigner_problems\x18\xc8\x01 \x03(\v2\x1f.bascule.admin.v1.SignerProblemR\x0esignerProblems\x121\n" +
 	"\x14majority_unconfirmed\x18\n" +
 	" \x01(\bR\x13majorityUnconfirmed\x127\n" +
 	"\astorage\x18\x14 \x03(\v2\x1d.bascule.admin.v1.NodeStorageR\astorage\x12-\n" +
-	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01\x12<\n" +
+	"\x10accepts_old_keys\x18  \x01(\bH\x00R\x0eacceptsOldKeys\x88\x01\x01\x12K\n" +
+	"\x13key_retirement_time\x18\xd2\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x11keyRetirementTime\x12<\n" +
 	"\abackups\x18! \x01(\v2\".bascule.admin.v1.ScheduledBackupsR\abackups\x129\n" +
 	"\n" +
 	"down_links\x18\" \x03(\v2\x1a.bascule.admin.v1.DownLinkR\tdownLinks\x122\n" +
 	"\x12time_ahead_seconds\x18# \x01(\x04B\x04\xd8\xc1\x18\x01R\x10timeAheadSeconds\x120\n" +
 	"\x06growth\x18$ \x01(\v2\x18.bascule.admin.v1.GrowthR\x06growth\x12<\n" +
 	"\vnear_limits\x18% \x03(\v2\x1b.bascule.admin.v1.NearLimitR\n" +
-	"nearLimitsB\x13\n" +
-	"\x11_accepts_old_keys\"\xe0\x01\n" +
+	"nearLimits\x12-\n" +
+	"\x0flocal_key_count\x18\xf0\x01 \x01(\x04B\x04\xd8\xc1\x18\x01R\rlocalKeyCount\x121\n" +
+	"\x05seals\x18\xe6\x01 \x03(\v2\x1a.bascule.admin.v1.NodeSealR\x05sealsB\x13\n" +
+	"\x11_accepts_old_keys\"\xa4\x01\n" +
+	"\bNodeSeal\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x129\n" +
+	"\n" +
+	"check_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\tcheckTime\x12!\n" +
+	"\funseal_error\x18\x03 \x01(\tR\vunsealError\x12!\n" +
+	"\frewrap_error\x18\x04 \x01(\tR\vrewrapError\"B\n" +
+	"\rSignerProblem\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xe0\x01\n" +
 	"\x06Growth\x12\x1f\n" +
 	"\vgroup_count\x18\x01 \x01(\rR\n" +
 	"groupCount\x12,\n" +
@@ -4122,7 +4400,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\bDownLink\x12\x16\n" +
 	"\x06region\x18\x01 \x01(\tR\x06region\x12%\n" +
 	"\x0epending_events\x18\x02 \x01(\x04R\rpendingEvents\x12\x1e\n" +
-	"\amissing\x18\x03 \x01(\bB\x04\xd8\xc1\x18\x01R\amissing\"\xef\x02\n" +
+	"\amissing\x18\x03 \x01(\bB\x04\xd8\xc1\x18\x01R\amissing\"\x82\x04\n" +
 	"\x10ScheduledBackups\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12#\n" +
 	"\rlast_verified\x18\x02 \x01(\tR\flastVerified\x12H\n" +
@@ -4135,8 +4413,19 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"sent_bytes\x18\x06 \x01(\x04R\tsentBytes\x12\x18\n" +
 	"\aoverdue\x18\a \x01(\bR\aoverdue\x12\x18\n" +
 	"\afailure\x18\b \x01(\tR\afailure\x12*\n" +
-	"\x0eprogress_bytes\x18\t \x01(\x04H\x00R\rprogressBytes\x88\x01\x01B\x11\n" +
-	"\x0f_progress_bytes\"\x9a\x02\n" +
+	"\x0eprogress_bytes\x18\t \x01(\x04H\x00R\rprogressBytes\x88\x01\x01\x127\n" +
+	"\x06damage\x18\xf0\x01 \x01(\v2\x1e.bascule.admin.v1.BackupDamageR\x06damage\x12,\n" +
+	"\x0elocked_objects\x18\xf1\x01 \x01(\x04B\x04\xd8\xc1\x18\x01R\rlockedObjects\x12\x1e\n" +
+	"\arefusal\x18\xf2\x01 \x01(\tH\x01R\arefusal\x88\x01\x01B\x11\n" +
+	"\x0f_progress_bytesB\n" +
+	"\n" +
+	"\b_refusal\"\xaf\x01\n" +
+	"\fBackupDamage\x129\n" +
+	"\n" +
+	"found_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\tfoundTime\x12\x14\n" +
+	"\x05parts\x18\x02 \x01(\x04R\x05parts\x12'\n" +
+	"\x0fspoiled_backups\x18\x03 \x01(\x04R\x0espoiledBackups\x12%\n" +
+	"\x0enewest_spoiled\x18\x04 \x01(\tR\rnewestSpoiled\"\x9a\x02\n" +
 	"\vNodeStorage\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x16\n" +
 	"\x06damage\x18\x02 \x01(\tR\x06damage\x129\n" +
@@ -4335,7 +4624,7 @@ func file_bascule_admin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                          // 0: bascule.admin.v1.NodeState
 	(PlanAction)(0),                         // 1: bascule.admin.v1.PlanAction
@@ -4356,132 +4645,141 @@ var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(*EndingCertificate)(nil),               // 16: bascule.admin.v1.EndingCertificate
 	(*DescribeClusterRequest)(nil),          // 17: bascule.admin.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),         // 18: bascule.admin.v1.DescribeClusterResponse
-	(*Growth)(nil),                          // 19: bascule.admin.v1.Growth
-	(*NearLimit)(nil),                       // 20: bascule.admin.v1.NearLimit
-	(*GrowClusterRequest)(nil),              // 21: bascule.admin.v1.GrowClusterRequest
-	(*GrowClusterResponse)(nil),             // 22: bascule.admin.v1.GrowClusterResponse
-	(*DownLink)(nil),                        // 23: bascule.admin.v1.DownLink
-	(*ScheduledBackups)(nil),                // 24: bascule.admin.v1.ScheduledBackups
-	(*NodeStorage)(nil),                     // 25: bascule.admin.v1.NodeStorage
-	(*IncompleteArchive)(nil),               // 26: bascule.admin.v1.IncompleteArchive
-	(*Upgrade)(nil),                         // 27: bascule.admin.v1.Upgrade
-	(*FinishUpgradeRequest)(nil),            // 28: bascule.admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),           // 29: bascule.admin.v1.FinishUpgradeResponse
-	(*ListUpgradeChangesRequest)(nil),       // 30: bascule.admin.v1.ListUpgradeChangesRequest
-	(*ListUpgradeChangesResponse)(nil),      // 31: bascule.admin.v1.ListUpgradeChangesResponse
-	(*OutcomeChange)(nil),                   // 32: bascule.admin.v1.OutcomeChange
-	(*HoldUpgradeRequest)(nil),              // 33: bascule.admin.v1.HoldUpgradeRequest
-	(*HoldUpgradeResponse)(nil),             // 34: bascule.admin.v1.HoldUpgradeResponse
-	(*ResumeUpgradeRequest)(nil),            // 35: bascule.admin.v1.ResumeUpgradeRequest
-	(*ResumeUpgradeResponse)(nil),           // 36: bascule.admin.v1.ResumeUpgradeResponse
-	(*NodeDisk)(nil),                        // 37: bascule.admin.v1.NodeDisk
-	(*ListNodesRequest)(nil),                // 38: bascule.admin.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),               // 39: bascule.admin.v1.ListNodesResponse
-	(*JoinToken)(nil),                       // 40: bascule.admin.v1.JoinToken
-	(*CreateJoinTokenRequest)(nil),          // 41: bascule.admin.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),         // 42: bascule.admin.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),           // 43: bascule.admin.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),          // 44: bascule.admin.v1.ListJoinTokensResponse
-	(*DeleteJoinTokenRequest)(nil),          // 45: bascule.admin.v1.DeleteJoinTokenRequest
-	(*DeleteJoinTokenResponse)(nil),         // 46: bascule.admin.v1.DeleteJoinTokenResponse
-	(*DrainNodeRequest)(nil),                // 47: bascule.admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),               // 48: bascule.admin.v1.DrainNodeResponse
-	(*ResumeNodeRequest)(nil),               // 49: bascule.admin.v1.ResumeNodeRequest
-	(*ResumeNodeResponse)(nil),              // 50: bascule.admin.v1.ResumeNodeResponse
-	(*RemoveNodeRequest)(nil),               // 51: bascule.admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 52: bascule.admin.v1.RemoveNodeResponse
-	(*CanStopNodeRequest)(nil),              // 53: bascule.admin.v1.CanStopNodeRequest
-	(*CanStopNodeResponse)(nil),             // 54: bascule.admin.v1.CanStopNodeResponse
-	(*timestamppb.Timestamp)(nil),           // 55: google.protobuf.Timestamp
-	(*v1.ArchiveGap)(nil),                   // 56: bascule.v1.ArchiveGap
-	(*v1.Warning)(nil),                      // 57: bascule.v1.Warning
+	(*NodeSeal)(nil),                        // 19: bascule.admin.v1.NodeSeal
+	(*SignerProblem)(nil),                   // 20: bascule.admin.v1.SignerProblem
+	(*Growth)(nil),                          // 21: bascule.admin.v1.Growth
+	(*NearLimit)(nil),                       // 22: bascule.admin.v1.NearLimit
+	(*GrowClusterRequest)(nil),              // 23: bascule.admin.v1.GrowClusterRequest
+	(*GrowClusterResponse)(nil),             // 24: bascule.admin.v1.GrowClusterResponse
+	(*DownLink)(nil),                        // 25: bascule.admin.v1.DownLink
+	(*ScheduledBackups)(nil),                // 26: bascule.admin.v1.ScheduledBackups
+	(*BackupDamage)(nil),                    // 27: bascule.admin.v1.BackupDamage
+	(*NodeStorage)(nil),                     // 28: bascule.admin.v1.NodeStorage
+	(*IncompleteArchive)(nil),               // 29: bascule.admin.v1.IncompleteArchive
+	(*Upgrade)(nil),                         // 30: bascule.admin.v1.Upgrade
+	(*FinishUpgradeRequest)(nil),            // 31: bascule.admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),           // 32: bascule.admin.v1.FinishUpgradeResponse
+	(*ListUpgradeChangesRequest)(nil),       // 33: bascule.admin.v1.ListUpgradeChangesRequest
+	(*ListUpgradeChangesResponse)(nil),      // 34: bascule.admin.v1.ListUpgradeChangesResponse
+	(*OutcomeChange)(nil),                   // 35: bascule.admin.v1.OutcomeChange
+	(*HoldUpgradeRequest)(nil),              // 36: bascule.admin.v1.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),             // 37: bascule.admin.v1.HoldUpgradeResponse
+	(*ResumeUpgradeRequest)(nil),            // 38: bascule.admin.v1.ResumeUpgradeRequest
+	(*ResumeUpgradeResponse)(nil),           // 39: bascule.admin.v1.ResumeUpgradeResponse
+	(*NodeDisk)(nil),                        // 40: bascule.admin.v1.NodeDisk
+	(*ListNodesRequest)(nil),                // 41: bascule.admin.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),               // 42: bascule.admin.v1.ListNodesResponse
+	(*JoinToken)(nil),                       // 43: bascule.admin.v1.JoinToken
+	(*CreateJoinTokenRequest)(nil),          // 44: bascule.admin.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),         // 45: bascule.admin.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),           // 46: bascule.admin.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),          // 47: bascule.admin.v1.ListJoinTokensResponse
+	(*DeleteJoinTokenRequest)(nil),          // 48: bascule.admin.v1.DeleteJoinTokenRequest
+	(*DeleteJoinTokenResponse)(nil),         // 49: bascule.admin.v1.DeleteJoinTokenResponse
+	(*DrainNodeRequest)(nil),                // 50: bascule.admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),               // 51: bascule.admin.v1.DrainNodeResponse
+	(*ResumeNodeRequest)(nil),               // 52: bascule.admin.v1.ResumeNodeRequest
+	(*ResumeNodeResponse)(nil),              // 53: bascule.admin.v1.ResumeNodeResponse
+	(*RemoveNodeRequest)(nil),               // 54: bascule.admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 55: bascule.admin.v1.RemoveNodeResponse
+	(*CanStopNodeRequest)(nil),              // 56: bascule.admin.v1.CanStopNodeRequest
+	(*CanStopNodeResponse)(nil),             // 57: bascule.admin.v1.CanStopNodeResponse
+	(*timestamppb.Timestamp)(nil),           // 58: google.protobuf.Timestamp
+	(*v1.ArchiveGap)(nil),                   // 59: bascule.v1.ArchiveGap
+	(*v1.Warning)(nil),                      // 60: bascule.v1.Warning
 }
 var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: bascule.admin.v1.DescribeClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	4,  // 1: bascule.admin.v1.UpdateClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	0,  // 2: bascule.admin.v1.Node.state:type_name -> bascule.admin.v1.NodeState
-	55, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
-	55, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
+	58, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
+	58, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
 	9,  // 5: bascule.admin.v1.NodeSight.node:type_name -> bascule.admin.v1.Node
-	55, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
+	58, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
 	11, // 7: bascule.admin.v1.Group.replicas:type_name -> bascule.admin.v1.GroupReplica
 	1,  // 8: bascule.admin.v1.PlanStep.action:type_name -> bascule.admin.v1.PlanAction
 	13, // 9: bascule.admin.v1.Plan.assignments:type_name -> bascule.admin.v1.GroupAssignment
 	14, // 10: bascule.admin.v1.Plan.steps:type_name -> bascule.admin.v1.PlanStep
 	2,  // 11: bascule.admin.v1.EndingCertificate.owner:type_name -> bascule.admin.v1.CertificateOwner
-	55, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
+	58, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
 	10, // 13: bascule.admin.v1.DescribeClusterResponse.nodes:type_name -> bascule.admin.v1.NodeSight
 	12, // 14: bascule.admin.v1.DescribeClusterResponse.groups:type_name -> bascule.admin.v1.Group
-	26, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
+	29, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
 	15, // 16: bascule.admin.v1.DescribeClusterResponse.plan:type_name -> bascule.admin.v1.Plan
-	37, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
-	27, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	40, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
+	30, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
 	16, // 19: bascule.admin.v1.DescribeClusterResponse.ending_certificates:type_name -> bascule.admin.v1.EndingCertificate
-	25, // 20: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
-	24, // 21: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
-	23, // 22: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
-	19, // 23: bascule.admin.v1.DescribeClusterResponse.growth:type_name -> bascule.admin.v1.Growth
-	20, // 24: bascule.admin.v1.DescribeClusterResponse.near_limits:type_name -> bascule.admin.v1.NearLimit
-	19, // 25: bascule.admin.v1.GrowClusterResponse.growth:type_name -> bascule.admin.v1.Growth
-	55, // 26: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
-	55, // 27: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
-	55, // 28: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
-	56, // 29: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
-	55, // 30: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
-	32, // 31: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	32, // 32: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
-	27, // 33: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	27, // 34: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 35: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 36: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	55, // 37: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	55, // 38: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	40, // 39: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	40, // 40: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 41: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 42: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 43: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 44: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 45: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 46: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	57, // 47: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 48: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 49: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 50: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	38, // 51: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	41, // 52: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	43, // 53: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	45, // 54: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	47, // 55: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	49, // 56: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	51, // 57: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	53, // 58: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	21, // 59: bascule.admin.v1.Cluster.GrowCluster:input_type -> bascule.admin.v1.GrowClusterRequest
-	28, // 60: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	33, // 61: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	35, // 62: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	30, // 63: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 64: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 65: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 66: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	39, // 67: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	42, // 68: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	44, // 69: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	46, // 70: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	48, // 71: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	50, // 72: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	52, // 73: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	54, // 74: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	22, // 75: bascule.admin.v1.Cluster.GrowCluster:output_type -> bascule.admin.v1.GrowClusterResponse
-	29, // 76: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	34, // 77: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	36, // 78: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	31, // 79: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	64, // [64:80] is the sub-list for method output_type
-	48, // [48:64] is the sub-list for method input_type
-	48, // [48:48] is the sub-list for extension type_name
-	48, // [48:48] is the sub-list for extension extendee
-	0,  // [0:48] is the sub-list for field type_name
+	20, // 20: bascule.admin.v1.DescribeClusterResponse.signer_problems:type_name -> bascule.admin.v1.SignerProblem
+	28, // 21: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
+	58, // 22: bascule.admin.v1.DescribeClusterResponse.key_retirement_time:type_name -> google.protobuf.Timestamp
+	26, // 23: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
+	25, // 24: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
+	21, // 25: bascule.admin.v1.DescribeClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	22, // 26: bascule.admin.v1.DescribeClusterResponse.near_limits:type_name -> bascule.admin.v1.NearLimit
+	19, // 27: bascule.admin.v1.DescribeClusterResponse.seals:type_name -> bascule.admin.v1.NodeSeal
+	58, // 28: bascule.admin.v1.NodeSeal.check_time:type_name -> google.protobuf.Timestamp
+	21, // 29: bascule.admin.v1.GrowClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	58, // 30: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
+	27, // 31: bascule.admin.v1.ScheduledBackups.damage:type_name -> bascule.admin.v1.BackupDamage
+	58, // 32: bascule.admin.v1.BackupDamage.found_time:type_name -> google.protobuf.Timestamp
+	58, // 33: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
+	58, // 34: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
+	59, // 35: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
+	58, // 36: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
+	35, // 37: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
+	35, // 38: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
+	30, // 39: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	30, // 40: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 41: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 42: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	58, // 43: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	58, // 44: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	43, // 45: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	43, // 46: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 47: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 48: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 49: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 50: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 51: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 52: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	60, // 53: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 54: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 55: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 56: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	41, // 57: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	44, // 58: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	46, // 59: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	48, // 60: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	50, // 61: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	52, // 62: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	54, // 63: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	56, // 64: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	23, // 65: bascule.admin.v1.Cluster.GrowCluster:input_type -> bascule.admin.v1.GrowClusterRequest
+	31, // 66: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	36, // 67: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	38, // 68: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	33, // 69: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 70: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 71: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 72: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	42, // 73: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	45, // 74: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	47, // 75: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	49, // 76: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	51, // 77: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	53, // 78: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	55, // 79: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	57, // 80: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	24, // 81: bascule.admin.v1.Cluster.GrowCluster:output_type -> bascule.admin.v1.GrowClusterResponse
+	32, // 82: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	37, // 83: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	39, // 84: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	34, // 85: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	70, // [70:86] is the sub-list for method output_type
+	54, // [54:70] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }
@@ -4493,14 +4791,14 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_bascule_admin_v1_cluster_proto_msgTypes[20].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_cluster_proto_rawDesc), len(file_bascule_admin_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   51,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

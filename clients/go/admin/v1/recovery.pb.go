@@ -210,7 +210,9 @@ type RecoveryReport struct {
 	// What the node has of each group.
 	Groups []*IncompleteGroup `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`
 	// False after a dry run.
-	Recovered     bool `protobuf:"varint,5,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	Recovered bool `protobuf:"varint,5,opt,name=recovered,proto3" json:"recovered,omitempty"`
+	// Why the cluster's signer cannot be used. If set, the node holds the key of the new CA itself.
+	SignerProblem *string `protobuf:"bytes,6,opt,name=signer_problem,json=signerProblem,proto3,oneof" json:"signer_problem,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -280,6 +282,13 @@ func (x *RecoveryReport) GetRecovered() bool {
 	return false
 }
 
+func (x *RecoveryReport) GetSignerProblem() string {
+	if x != nil && x.SignerProblem != nil {
+		return *x.SignerProblem
+	}
+	return ""
+}
+
 var File_bascule_admin_v1_recovery_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_recovery_proto_rawDesc = "" +
@@ -294,14 +303,16 @@ const file_bascule_admin_v1_recovery_proto_rawDesc = "" +
 	"\x0flast_write_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\rlastWriteTime\x12/\n" +
 	"\x13unconfirmed_entries\x18\x06 \x01(\x04R\x12unconfirmedEntries\x12$\n" +
 	"\x0eother_node_ids\x18\a \x03(\x04R\fotherNodeIds\x12\x19\n" +
-	"\bmay_lack\x18\b \x01(\tR\amayLack\"\xcb\x01\n" +
+	"\bmay_lack\x18\b \x01(\tR\amayLack\"\x8a\x02\n" +
 	"\x0eRecoveryReport\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12(\n" +
 	"\x10removed_node_ids\x18\x03 \x03(\x04R\x0eremovedNodeIds\x129\n" +
 	"\x06groups\x18\x04 \x03(\v2!.bascule.admin.v1.IncompleteGroupR\x06groups\x12\x1c\n" +
-	"\trecovered\x18\x05 \x01(\bR\trecovered*\x8d\x01\n" +
+	"\trecovered\x18\x05 \x01(\bR\trecovered\x12*\n" +
+	"\x0esigner_problem\x18\x06 \x01(\tH\x00R\rsignerProblem\x88\x01\x01B\x11\n" +
+	"\x0f_signer_problem*\x8d\x01\n" +
 	"\vReplicaKind\x12\x1c\n" +
 	"\x18REPLICA_KIND_UNSPECIFIED\x10\x00\x12\x16\n" +
 	"\x12REPLICA_KIND_VOTER\x10\x01\x12\x18\n" +
@@ -345,6 +356,7 @@ func file_bascule_admin_v1_recovery_proto_init() {
 	if File_bascule_admin_v1_recovery_proto != nil {
 		return
 	}
+	file_bascule_admin_v1_recovery_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -146,7 +146,11 @@ type RoleTokenKey struct {
 	// When it began, or will begin, to sign.
 	SigningTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=signing_time,json=signingTime,proto3" json:"signing_time,omitempty"`
 	// How it signs.
-	Algorithm     RoleTokenAlgorithm `protobuf:"varint,4,opt,name=algorithm,proto3,enum=bascule.admin.v1.RoleTokenAlgorithm" json:"algorithm,omitempty"`
+	Algorithm RoleTokenAlgorithm `protobuf:"varint,4,opt,name=algorithm,proto3,enum=bascule.admin.v1.RoleTokenAlgorithm" json:"algorithm,omitempty"`
+	// The provider that holds it. Absent if the nodes hold it.
+	Signer *string `protobuf:"bytes,200,opt,name=signer,proto3,oneof" json:"signer,omitempty"`
+	// That provider's identifier for it.
+	SignerKey     *string `protobuf:"bytes,201,opt,name=signer_key,json=signerKey,proto3,oneof" json:"signer_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +211,20 @@ func (x *RoleTokenKey) GetAlgorithm() RoleTokenAlgorithm {
 		return x.Algorithm
 	}
 	return RoleTokenAlgorithm_ROLE_TOKEN_ALGORITHM_UNSPECIFIED
+}
+
+func (x *RoleTokenKey) GetSigner() string {
+	if x != nil && x.Signer != nil {
+		return *x.Signer
+	}
+	return ""
+}
+
+func (x *RoleTokenKey) GetSignerKey() string {
+	if x != nil && x.SignerKey != nil {
+		return *x.SignerKey
+	}
+	return ""
 }
 
 // Asks for the issuer of the responding node.
@@ -469,12 +487,17 @@ var File_bascule_admin_v1_role_tokens_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_role_tokens_proto_rawDesc = "" +
 	"\n" +
-	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe3\x01\n" +
+	"\"bascule/admin/v1/role_tokens.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xc0\x02\n" +
 	"\fRoleTokenKey\x12\x15\n" +
 	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x129\n" +
 	"\x05state\x18\x02 \x01(\x0e2#.bascule.admin.v1.RoleTokenKeyStateR\x05state\x12=\n" +
 	"\fsigning_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vsigningTime\x12B\n" +
-	"\talgorithm\x18\x04 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\"G\n" +
+	"\talgorithm\x18\x04 \x01(\x0e2$.bascule.admin.v1.RoleTokenAlgorithmR\talgorithm\x12\x1c\n" +
+	"\x06signer\x18\xc8\x01 \x01(\tH\x00R\x06signer\x88\x01\x01\x12#\n" +
+	"\n" +
+	"signer_key\x18\xc9\x01 \x01(\tH\x01R\tsignerKey\x88\x01\x01B\t\n" +
+	"\a_signerB\r\n" +
+	"\v_signer_key\"G\n" +
 	"\x1eDescribeRoleTokenIssuerRequest\x12%\n" +
 	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"\xb0\x01\n" +
@@ -555,6 +578,7 @@ func file_bascule_admin_v1_role_tokens_proto_init() {
 	if File_bascule_admin_v1_role_tokens_proto != nil {
 		return
 	}
+	file_bascule_admin_v1_role_tokens_proto_msgTypes[0].OneofWrappers = []any{}
 	file_bascule_admin_v1_role_tokens_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

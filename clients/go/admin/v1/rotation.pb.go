@@ -47,6 +47,8 @@ const (
 	RotationStep_ROTATION_STEP_REPLACE_DATA_KEYS RotationStep = 7
 	// Nodes erase the files that carried the new keys.
 	RotationStep_ROTATION_STEP_ERASE_TRANSFER_FILES RotationStep = 8
+	// Nodes erase the root keys before the active one.
+	RotationStep_ROTATION_STEP_DESTROY_ROOT_KEYS RotationStep = 220
 	// Nodes stop accepting client certificates, sessions and handles that were issued under earlier keys.
 	RotationStep_ROTATION_STEP_RETIRE RotationStep = 9
 )
@@ -54,16 +56,17 @@ const (
 // Enum value maps for RotationStep.
 var (
 	RotationStep_name = map[int32]string{
-		0: "ROTATION_STEP_UNSPECIFIED",
-		1: "ROTATION_STEP_DISTRIBUTE_AUTHORITY",
-		2: "ROTATION_STEP_ISSUE_CERTIFICATES",
-		3: "ROTATION_STEP_RECONNECT",
-		4: "ROTATION_STEP_RESTRICT_PEERS",
-		5: "ROTATION_STEP_DISTRIBUTE_ROOT_KEY",
-		6: "ROTATION_STEP_ACTIVATE_ROOT_KEY",
-		7: "ROTATION_STEP_REPLACE_DATA_KEYS",
-		8: "ROTATION_STEP_ERASE_TRANSFER_FILES",
-		9: "ROTATION_STEP_RETIRE",
+		0:   "ROTATION_STEP_UNSPECIFIED",
+		1:   "ROTATION_STEP_DISTRIBUTE_AUTHORITY",
+		2:   "ROTATION_STEP_ISSUE_CERTIFICATES",
+		3:   "ROTATION_STEP_RECONNECT",
+		4:   "ROTATION_STEP_RESTRICT_PEERS",
+		5:   "ROTATION_STEP_DISTRIBUTE_ROOT_KEY",
+		6:   "ROTATION_STEP_ACTIVATE_ROOT_KEY",
+		7:   "ROTATION_STEP_REPLACE_DATA_KEYS",
+		8:   "ROTATION_STEP_ERASE_TRANSFER_FILES",
+		220: "ROTATION_STEP_DESTROY_ROOT_KEYS",
+		9:   "ROTATION_STEP_RETIRE",
 	}
 	RotationStep_value = map[string]int32{
 		"ROTATION_STEP_UNSPECIFIED":          0,
@@ -75,6 +78,7 @@ var (
 		"ROTATION_STEP_ACTIVATE_ROOT_KEY":    6,
 		"ROTATION_STEP_REPLACE_DATA_KEYS":    7,
 		"ROTATION_STEP_ERASE_TRANSFER_FILES": 8,
+		"ROTATION_STEP_DESTROY_ROOT_KEYS":    220,
 		"ROTATION_STEP_RETIRE":               9,
 	}
 )
@@ -119,6 +123,10 @@ type StartRotationRequest struct {
 	Authority bool `protobuf:"varint,2,opt,name=authority,proto3" json:"authority,omitempty"`
 	// The certificates that nodes present to peers and clients, with their keys. The old certificates are not revoked.
 	NodeCertificates bool `protobuf:"varint,3,opt,name=node_certificates,json=nodeCertificates,proto3" json:"node_certificates,omitempty"`
+	// Moves the keys of the CA and of role tokens to this provider of `keys.providers`, or with `local` back to the nodes.
+	// Needs `authority`. Empty keeps the cluster's signer. It is also accepted during a rotation, which then starts
+	// again, and during a retirement, which then stops.
+	Signer string `protobuf:"bytes,200,opt,name=signer,proto3" json:"signer,omitempty"`
 	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
 	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	// Dry run: authorizes and validates the request without changing anything.
@@ -176,6 +184,13 @@ func (x *StartRotationRequest) GetNodeCertificates() bool {
 		return x.NodeCertificates
 	}
 	return false
+}
+
+func (x *StartRotationRequest) GetSigner() string {
+	if x != nil {
+		return x.Signer
+	}
+	return ""
 }
 
 func (x *StartRotationRequest) GetRequestId() string {
@@ -238,6 +253,263 @@ func (x *StartRotationResponse) GetControlIndex() uint64 {
 	return 0
 }
 
+// Request to move data keys to the active root key.
+type RewrapUnderRootKeyRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewrapUnderRootKeyRequest) Reset() {
+	*x = RewrapUnderRootKeyRequest{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewrapUnderRootKeyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewrapUnderRootKeyRequest) ProtoMessage() {}
+
+func (x *RewrapUnderRootKeyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewrapUnderRootKeyRequest.ProtoReflect.Descriptor instead.
+func (*RewrapUnderRootKeyRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RewrapUnderRootKeyRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *RewrapUnderRootKeyRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The progress of the rewrap.
+type RewrapUnderRootKeyResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// How many data keys this call has moved.
+	RewrappedCount uint32 `protobuf:"varint,1,opt,name=rewrapped_count,json=rewrappedCount,proto3" json:"rewrapped_count,omitempty"`
+	// How many data keys still need an earlier root key.
+	RemainingCount uint32 `protobuf:"varint,2,opt,name=remaining_count,json=remainingCount,proto3" json:"remaining_count,omitempty"`
+	// What still needs an earlier root key, and what to do about it. Empty if nothing in the cluster does.
+	Obstacle string `protobuf:"bytes,3,opt,name=obstacle,proto3" json:"obstacle,omitempty"`
+	// The public ids of the earlier root keys that the responding node has.
+	OldRootKeyIds []string `protobuf:"bytes,4,rep,name=old_root_key_ids,json=oldRootKeyIds,proto3" json:"old_root_key_ids,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RewrapUnderRootKeyResponse) Reset() {
+	*x = RewrapUnderRootKeyResponse{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RewrapUnderRootKeyResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RewrapUnderRootKeyResponse) ProtoMessage() {}
+
+func (x *RewrapUnderRootKeyResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RewrapUnderRootKeyResponse.ProtoReflect.Descriptor instead.
+func (*RewrapUnderRootKeyResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RewrapUnderRootKeyResponse) GetRewrappedCount() uint32 {
+	if x != nil {
+		return x.RewrappedCount
+	}
+	return 0
+}
+
+func (x *RewrapUnderRootKeyResponse) GetRemainingCount() uint32 {
+	if x != nil {
+		return x.RemainingCount
+	}
+	return 0
+}
+
+func (x *RewrapUnderRootKeyResponse) GetObstacle() string {
+	if x != nil {
+		return x.Obstacle
+	}
+	return ""
+}
+
+func (x *RewrapUnderRootKeyResponse) GetOldRootKeyIds() []string {
+	if x != nil {
+		return x.OldRootKeyIds
+	}
+	return nil
+}
+
+func (x *RewrapUnderRootKeyResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
+// Request to destroy the root keys before the active one.
+type DestroyOldRootKeysRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyOldRootKeysRequest) Reset() {
+	*x = DestroyOldRootKeysRequest{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyOldRootKeysRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyOldRootKeysRequest) ProtoMessage() {}
+
+func (x *DestroyOldRootKeysRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyOldRootKeysRequest.ProtoReflect.Descriptor instead.
+func (*DestroyOldRootKeysRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *DestroyOldRootKeysRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *DestroyOldRootKeysRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The destruction has started. `DescribeRotation` shows its progress.
+type DestroyOldRootKeysResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The newest 1,000 scheduled backups that the remaining root key does not open. Backups from `CreateBackup` are not
+	// listed, because the cluster does not know where they are.
+	AffectedBackups []string `protobuf:"bytes,1,rep,name=affected_backups,json=affectedBackups,proto3" json:"affected_backups,omitempty"`
+	// Why the location of the scheduled backups could not be listed. Empty if it could, or if there is none.
+	BackupListingError string `protobuf:"bytes,2,opt,name=backup_listing_error,json=backupListingError,proto3" json:"backup_listing_error,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DestroyOldRootKeysResponse) Reset() {
+	*x = DestroyOldRootKeysResponse{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DestroyOldRootKeysResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DestroyOldRootKeysResponse) ProtoMessage() {}
+
+func (x *DestroyOldRootKeysResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DestroyOldRootKeysResponse.ProtoReflect.Descriptor instead.
+func (*DestroyOldRootKeysResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DestroyOldRootKeysResponse) GetAffectedBackups() []string {
+	if x != nil {
+		return x.AffectedBackups
+	}
+	return nil
+}
+
+func (x *DestroyOldRootKeysResponse) GetBackupListingError() string {
+	if x != nil {
+		return x.BackupListingError
+	}
+	return ""
+}
+
+func (x *DestroyOldRootKeysResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
 // Request for the progress of the rotation.
 type DescribeRotationRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -249,7 +521,7 @@ type DescribeRotationRequest struct {
 
 func (x *DescribeRotationRequest) Reset() {
 	*x = DescribeRotationRequest{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[2]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -261,7 +533,7 @@ func (x *DescribeRotationRequest) String() string {
 func (*DescribeRotationRequest) ProtoMessage() {}
 
 func (x *DescribeRotationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[2]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -274,7 +546,7 @@ func (x *DescribeRotationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRotationRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRotationRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{2}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DescribeRotationRequest) GetAllowStale() bool {
@@ -311,13 +583,19 @@ type DescribeRotationResponse struct {
 	OldClients []string `protobuf:"bytes,10,rep,name=old_clients,json=oldClients,proto3" json:"old_clients,omitempty"`
 	// The nodes that are being removed. The keys are rotated when each is gone.
 	LeavingNodeIds []uint64 `protobuf:"varint,11,rep,packed,name=leaving_node_ids,json=leavingNodeIds,proto3" json:"leaving_node_ids,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The provider at which new keys of the CA and of role tokens are created. Absent if the nodes hold them.
+	Signer *string `protobuf:"bytes,200,opt,name=signer,proto3,oneof" json:"signer,omitempty"`
+	// Set from a node's removal until the keys that it has are retired.
+	ExposedKeys *ExposedKeys `protobuf:"bytes,210,opt,name=exposed_keys,json=exposedKeys,proto3" json:"exposed_keys,omitempty"`
+	// Set while certificates from before the upgrade are recorded at their first use.
+	RecordsFirstUse *bool `protobuf:"varint,211,opt,name=records_first_use,json=recordsFirstUse,proto3,oneof" json:"records_first_use,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *DescribeRotationResponse) Reset() {
 	*x = DescribeRotationResponse{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[3]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +607,7 @@ func (x *DescribeRotationResponse) String() string {
 func (*DescribeRotationResponse) ProtoMessage() {}
 
 func (x *DescribeRotationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[3]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +620,7 @@ func (x *DescribeRotationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRotationResponse.ProtoReflect.Descriptor instead.
 func (*DescribeRotationResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{3}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DescribeRotationResponse) GetInProgress() bool {
@@ -422,6 +700,27 @@ func (x *DescribeRotationResponse) GetLeavingNodeIds() []uint64 {
 	return nil
 }
 
+func (x *DescribeRotationResponse) GetSigner() string {
+	if x != nil && x.Signer != nil {
+		return *x.Signer
+	}
+	return ""
+}
+
+func (x *DescribeRotationResponse) GetExposedKeys() *ExposedKeys {
+	if x != nil {
+		return x.ExposedKeys
+	}
+	return nil
+}
+
+func (x *DescribeRotationResponse) GetRecordsFirstUse() bool {
+	if x != nil && x.RecordsFirstUse != nil {
+		return *x.RecordsFirstUse
+	}
+	return false
+}
+
 // A member that has not finished the current step.
 type AwaitedNode struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -435,7 +734,7 @@ type AwaitedNode struct {
 
 func (x *AwaitedNode) Reset() {
 	*x = AwaitedNode{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -447,7 +746,7 @@ func (x *AwaitedNode) String() string {
 func (*AwaitedNode) ProtoMessage() {}
 
 func (x *AwaitedNode) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[4]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -460,7 +759,7 @@ func (x *AwaitedNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AwaitedNode.ProtoReflect.Descriptor instead.
 func (*AwaitedNode) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{4}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AwaitedNode) GetNodeId() uint64 {
@@ -487,14 +786,18 @@ type ClusterAuthority struct {
 	// When it expires.
 	ExpirationTime *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=expiration_time,json=expirationTime,proto3" json:"expiration_time,omitempty"`
 	// Its certificate in PEM format.
-	Certificate   string `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	Certificate string `protobuf:"bytes,4,opt,name=certificate,proto3" json:"certificate,omitempty"`
+	// The provider that holds its key. Absent if the nodes hold it.
+	Signer *string `protobuf:"bytes,200,opt,name=signer,proto3,oneof" json:"signer,omitempty"`
+	// That provider's identifier for the key.
+	SignerKey     *string `protobuf:"bytes,201,opt,name=signer_key,json=signerKey,proto3,oneof" json:"signer_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ClusterAuthority) Reset() {
 	*x = ClusterAuthority{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -506,7 +809,7 @@ func (x *ClusterAuthority) String() string {
 func (*ClusterAuthority) ProtoMessage() {}
 
 func (x *ClusterAuthority) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[5]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -519,7 +822,7 @@ func (x *ClusterAuthority) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterAuthority.ProtoReflect.Descriptor instead.
 func (*ClusterAuthority) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{5}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ClusterAuthority) GetSubject() string {
@@ -550,6 +853,20 @@ func (x *ClusterAuthority) GetCertificate() string {
 	return ""
 }
 
+func (x *ClusterAuthority) GetSigner() string {
+	if x != nil && x.Signer != nil {
+		return *x.Signer
+	}
+	return ""
+}
+
+func (x *ClusterAuthority) GetSignerKey() string {
+	if x != nil && x.SignerKey != nil {
+		return *x.SignerKey
+	}
+	return ""
+}
+
 // Request to stop accepting what earlier keys issued.
 type RetireOldKeysRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -565,7 +882,7 @@ type RetireOldKeysRequest struct {
 
 func (x *RetireOldKeysRequest) Reset() {
 	*x = RetireOldKeysRequest{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -577,7 +894,7 @@ func (x *RetireOldKeysRequest) String() string {
 func (*RetireOldKeysRequest) ProtoMessage() {}
 
 func (x *RetireOldKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[6]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -590,7 +907,7 @@ func (x *RetireOldKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireOldKeysRequest.ProtoReflect.Descriptor instead.
 func (*RetireOldKeysRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{6}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RetireOldKeysRequest) GetForce() bool {
@@ -625,7 +942,7 @@ type RetireOldKeysResponse struct {
 
 func (x *RetireOldKeysResponse) Reset() {
 	*x = RetireOldKeysResponse{}
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[7]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +954,7 @@ func (x *RetireOldKeysResponse) String() string {
 func (*RetireOldKeysResponse) ProtoMessage() {}
 
 func (x *RetireOldKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[7]
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,10 +967,211 @@ func (x *RetireOldKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetireOldKeysResponse.ProtoReflect.Descriptor instead.
 func (*RetireOldKeysResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{7}
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RetireOldKeysResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
+// The keys that a removed node has. They count only for certificates and sessions on record.
+type ExposedKeys struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the first such node was removed.
+	ExposureTime *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=exposure_time,json=exposureTime,proto3" json:"exposure_time,omitempty"`
+	// When the cluster retires them by itself, even if clients still depend on them.
+	RetirementTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=retirement_time,json=retirementTime,proto3" json:"retirement_time,omitempty"`
+	// The reason for the last postponement, if any.
+	PostponementReason string `protobuf:"bytes,3,opt,name=postponement_reason,json=postponementReason,proto3" json:"postponement_reason,omitempty"`
+	// The serial numbers of certificates that are accepted although a removed node has their keys.
+	ExposedCertificates []string `protobuf:"bytes,4,rep,name=exposed_certificates,json=exposedCertificates,proto3" json:"exposed_certificates,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
+}
+
+func (x *ExposedKeys) Reset() {
+	*x = ExposedKeys{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ExposedKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ExposedKeys) ProtoMessage() {}
+
+func (x *ExposedKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ExposedKeys.ProtoReflect.Descriptor instead.
+func (*ExposedKeys) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ExposedKeys) GetExposureTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ExposureTime
+	}
+	return nil
+}
+
+func (x *ExposedKeys) GetRetirementTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetirementTime
+	}
+	return nil
+}
+
+func (x *ExposedKeys) GetPostponementReason() string {
+	if x != nil {
+		return x.PostponementReason
+	}
+	return ""
+}
+
+func (x *ExposedKeys) GetExposedCertificates() []string {
+	if x != nil {
+		return x.ExposedCertificates
+	}
+	return nil
+}
+
+// Request for a later deadline.
+type PostponeRetirementRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new deadline, in days from now: at most 90, and not before the current deadline.
+	Days uint32 `protobuf:"varint,1,opt,name=days,proto3" json:"days,omitempty"`
+	// The reason, for the audit log and the rotation's status: 1 to 256 characters.
+	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	// Optional idempotency key, valid for 24 hours: 1 to 64 characters from `A-Za-z0-9_-`.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostponeRetirementRequest) Reset() {
+	*x = PostponeRetirementRequest{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostponeRetirementRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostponeRetirementRequest) ProtoMessage() {}
+
+func (x *PostponeRetirementRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostponeRetirementRequest.ProtoReflect.Descriptor instead.
+func (*PostponeRetirementRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PostponeRetirementRequest) GetDays() uint32 {
+	if x != nil {
+		return x.Days
+	}
+	return 0
+}
+
+func (x *PostponeRetirementRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *PostponeRetirementRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *PostponeRetirementRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// The retirement is postponed.
+type PostponeRetirementResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The new deadline; absent after a dry run.
+	RetirementTime *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=retirement_time,json=retirementTime,proto3" json:"retirement_time,omitempty"`
+	// Control index of the change. For a dry run, the index of the view that was checked.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PostponeRetirementResponse) Reset() {
+	*x = PostponeRetirementResponse{}
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PostponeRetirementResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PostponeRetirementResponse) ProtoMessage() {}
+
+func (x *PostponeRetirementResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_rotation_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PostponeRetirementResponse.ProtoReflect.Descriptor instead.
+func (*PostponeRetirementResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_rotation_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PostponeRetirementResponse) GetRetirementTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetirementTime
+	}
+	return nil
+}
+
+func (x *PostponeRetirementResponse) GetControlIndex() uint64 {
 	if x != nil {
 		return x.ControlIndex
 	}
@@ -664,19 +1182,38 @@ var File_bascule_admin_v1_rotation_proto protoreflect.FileDescriptor
 
 const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\n" +
-	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\xe2\x01\n" +
+	"\x1fbascule/admin/v1/rotation.proto\x12\x10bascule.admin.v1\x1a\x1bbascule/v1/audit_view.proto\x1a\x17bascule/v1/effect.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x85\x02\n" +
 	"\x14StartRotationRequest\x12\x1f\n" +
 	"\broot_key\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\arootKey\x12\"\n" +
 	"\tauthority\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\tauthority\x121\n" +
-	"\x11node_certificates\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x10nodeCertificates\x12'\n" +
+	"\x11node_certificates\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\x10nodeCertificates\x12!\n" +
+	"\x06signer\x18\xc8\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06signer\x12'\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
 	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"<\n" +
 	"\x15StartRotationResponse\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"o\n" +
+	"\x19RewrapUnderRootKeyRequest\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\xd8\x01\n" +
+	"\x1aRewrapUnderRootKeyResponse\x12'\n" +
+	"\x0frewrapped_count\x18\x01 \x01(\rR\x0erewrappedCount\x12'\n" +
+	"\x0fremaining_count\x18\x02 \x01(\rR\x0eremainingCount\x12\x1a\n" +
+	"\bobstacle\x18\x03 \x01(\tR\bobstacle\x12'\n" +
+	"\x10old_root_key_ids\x18\x04 \x03(\tR\roldRootKeyIds\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"o\n" +
+	"\x19DestroyOldRootKeysRequest\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x9e\x01\n" +
+	"\x1aDestroyOldRootKeysResponse\x12)\n" +
+	"\x10affected_backups\x18\x01 \x03(\tR\x0faffectedBackups\x120\n" +
+	"\x14backup_listing_error\x18\x02 \x01(\tR\x12backupListingError\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"@\n" +
 	"\x17DescribeRotationRequest\x12%\n" +
 	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
-	"allowStale\"\xc3\x04\n" +
+	"allowStale\"\xf7\x05\n" +
 	"\x18DescribeRotationResponse\x12\x1f\n" +
 	"\vin_progress\x18\x01 \x01(\bR\n" +
 	"inProgress\x12G\n" +
@@ -693,22 +1230,46 @@ const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"\vold_clients\x18\n" +
 	" \x03(\tR\n" +
 	"oldClients\x12(\n" +
-	"\x10leaving_node_ids\x18\v \x03(\x04R\x0eleavingNodeIds\"@\n" +
+	"\x10leaving_node_ids\x18\v \x03(\x04R\x0eleavingNodeIds\x12\x1c\n" +
+	"\x06signer\x18\xc8\x01 \x01(\tH\x00R\x06signer\x88\x01\x01\x12A\n" +
+	"\fexposed_keys\x18\xd2\x01 \x01(\v2\x1d.bascule.admin.v1.ExposedKeysR\vexposedKeys\x120\n" +
+	"\x11records_first_use\x18\xd3\x01 \x01(\bH\x01R\x0frecordsFirstUse\x88\x01\x01B\t\n" +
+	"\a_signerB\x14\n" +
+	"\x12_records_first_use\"@\n" +
 	"\vAwaitedNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
-	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xab\x01\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\x88\x02\n" +
 	"\x10ClusterAuthority\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\x12\x16\n" +
 	"\x06active\x18\x02 \x01(\bR\x06active\x12C\n" +
 	"\x0fexpiration_time\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12 \n" +
-	"\vcertificate\x18\x04 \x01(\tR\vcertificate\"\x86\x01\n" +
+	"\vcertificate\x18\x04 \x01(\tR\vcertificate\x12\x1c\n" +
+	"\x06signer\x18\xc8\x01 \x01(\tH\x00R\x06signer\x88\x01\x01\x12#\n" +
+	"\n" +
+	"signer_key\x18\xc9\x01 \x01(\tH\x01R\tsignerKey\x88\x01\x01B\t\n" +
+	"\a_signerB\r\n" +
+	"\v_signer_key\"\x86\x01\n" +
 	"\x14RetireOldKeysRequest\x12\x1a\n" +
 	"\x05force\x18\x01 \x01(\bB\x04\xf8\xc1\x18\x01R\x05force\x12'\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
 	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"<\n" +
 	"\x15RetireOldKeysResponse\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\xed\x02\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xf7\x01\n" +
+	"\vExposedKeys\x12?\n" +
+	"\rexposure_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\fexposureTime\x12C\n" +
+	"\x0fretirement_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0eretirementTime\x12/\n" +
+	"\x13postponement_reason\x18\x03 \x01(\tR\x12postponementReason\x121\n" +
+	"\x14exposed_certificates\x18\x04 \x03(\tR\x13exposedCertificates\"\xab\x01\n" +
+	"\x19PostponeRetirementRequest\x12\x18\n" +
+	"\x04days\x18\x01 \x01(\rB\x04\xf8\xc1\x18\x01R\x04days\x12 \n" +
+	"\x06reason\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x06reason\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"\x86\x01\n" +
+	"\x1aPostponeRetirementResponse\x12C\n" +
+	"\x0fretirement_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x0eretirementTime\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex*\x93\x03\n" +
 	"\fRotationStep\x12\x1d\n" +
 	"\x19ROTATION_STEP_UNSPECIFIED\x10\x00\x12&\n" +
 	"\"ROTATION_STEP_DISTRIBUTE_AUTHORITY\x10\x01\x12$\n" +
@@ -718,12 +1279,16 @@ const file_bascule_admin_v1_rotation_proto_rawDesc = "" +
 	"!ROTATION_STEP_DISTRIBUTE_ROOT_KEY\x10\x05\x12#\n" +
 	"\x1fROTATION_STEP_ACTIVATE_ROOT_KEY\x10\x06\x12#\n" +
 	"\x1fROTATION_STEP_REPLACE_DATA_KEYS\x10\a\x12&\n" +
-	"\"ROTATION_STEP_ERASE_TRANSFER_FILES\x10\b\x12\x18\n" +
-	"\x14ROTATION_STEP_RETIRE\x10\t2\xb9\x02\n" +
+	"\"ROTATION_STEP_ERASE_TRANSFER_FILES\x10\b\x12$\n" +
+	"\x1fROTATION_STEP_DESTROY_ROOT_KEYS\x10\xdc\x01\x12\x18\n" +
+	"\x14ROTATION_STEP_RETIRE\x10\t2\x8c\x05\n" +
 	"\bRotation\x12`\n" +
 	"\rStartRotation\x12&.bascule.admin.v1.StartRotationRequest\x1a'.bascule.admin.v1.StartRotationResponse\x12i\n" +
-	"\x10DescribeRotation\x12).bascule.admin.v1.DescribeRotationRequest\x1a*.bascule.admin.v1.DescribeRotationResponse\x12`\n" +
-	"\rRetireOldKeys\x12&.bascule.admin.v1.RetireOldKeysRequest\x1a'.bascule.admin.v1.RetireOldKeysResponseb\x06proto3"
+	"\x10DescribeRotation\x12).bascule.admin.v1.DescribeRotationRequest\x1a*.bascule.admin.v1.DescribeRotationResponse\x12o\n" +
+	"\x12RewrapUnderRootKey\x12+.bascule.admin.v1.RewrapUnderRootKeyRequest\x1a,.bascule.admin.v1.RewrapUnderRootKeyResponse\x12o\n" +
+	"\x12DestroyOldRootKeys\x12+.bascule.admin.v1.DestroyOldRootKeysRequest\x1a,.bascule.admin.v1.DestroyOldRootKeysResponse\x12`\n" +
+	"\rRetireOldKeys\x12&.bascule.admin.v1.RetireOldKeysRequest\x1a'.bascule.admin.v1.RetireOldKeysResponse\x12o\n" +
+	"\x12PostponeRetirement\x12+.bascule.admin.v1.PostponeRetirementRequest\x1a,.bascule.admin.v1.PostponeRetirementResponseb\x06proto3"
 
 var (
 	file_bascule_admin_v1_rotation_proto_rawDescOnce sync.Once
@@ -738,37 +1303,54 @@ func file_bascule_admin_v1_rotation_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_rotation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_bascule_admin_v1_rotation_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_bascule_admin_v1_rotation_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_bascule_admin_v1_rotation_proto_goTypes = []any{
-	(RotationStep)(0),                // 0: bascule.admin.v1.RotationStep
-	(*StartRotationRequest)(nil),     // 1: bascule.admin.v1.StartRotationRequest
-	(*StartRotationResponse)(nil),    // 2: bascule.admin.v1.StartRotationResponse
-	(*DescribeRotationRequest)(nil),  // 3: bascule.admin.v1.DescribeRotationRequest
-	(*DescribeRotationResponse)(nil), // 4: bascule.admin.v1.DescribeRotationResponse
-	(*AwaitedNode)(nil),              // 5: bascule.admin.v1.AwaitedNode
-	(*ClusterAuthority)(nil),         // 6: bascule.admin.v1.ClusterAuthority
-	(*RetireOldKeysRequest)(nil),     // 7: bascule.admin.v1.RetireOldKeysRequest
-	(*RetireOldKeysResponse)(nil),    // 8: bascule.admin.v1.RetireOldKeysResponse
-	(*timestamppb.Timestamp)(nil),    // 9: google.protobuf.Timestamp
+	(RotationStep)(0),                  // 0: bascule.admin.v1.RotationStep
+	(*StartRotationRequest)(nil),       // 1: bascule.admin.v1.StartRotationRequest
+	(*StartRotationResponse)(nil),      // 2: bascule.admin.v1.StartRotationResponse
+	(*RewrapUnderRootKeyRequest)(nil),  // 3: bascule.admin.v1.RewrapUnderRootKeyRequest
+	(*RewrapUnderRootKeyResponse)(nil), // 4: bascule.admin.v1.RewrapUnderRootKeyResponse
+	(*DestroyOldRootKeysRequest)(nil),  // 5: bascule.admin.v1.DestroyOldRootKeysRequest
+	(*DestroyOldRootKeysResponse)(nil), // 6: bascule.admin.v1.DestroyOldRootKeysResponse
+	(*DescribeRotationRequest)(nil),    // 7: bascule.admin.v1.DescribeRotationRequest
+	(*DescribeRotationResponse)(nil),   // 8: bascule.admin.v1.DescribeRotationResponse
+	(*AwaitedNode)(nil),                // 9: bascule.admin.v1.AwaitedNode
+	(*ClusterAuthority)(nil),           // 10: bascule.admin.v1.ClusterAuthority
+	(*RetireOldKeysRequest)(nil),       // 11: bascule.admin.v1.RetireOldKeysRequest
+	(*RetireOldKeysResponse)(nil),      // 12: bascule.admin.v1.RetireOldKeysResponse
+	(*ExposedKeys)(nil),                // 13: bascule.admin.v1.ExposedKeys
+	(*PostponeRetirementRequest)(nil),  // 14: bascule.admin.v1.PostponeRetirementRequest
+	(*PostponeRetirementResponse)(nil), // 15: bascule.admin.v1.PostponeRetirementResponse
+	(*timestamppb.Timestamp)(nil),      // 16: google.protobuf.Timestamp
 }
 var file_bascule_admin_v1_rotation_proto_depIdxs = []int32{
-	0, // 0: bascule.admin.v1.DescribeRotationResponse.remaining_steps:type_name -> bascule.admin.v1.RotationStep
-	5, // 1: bascule.admin.v1.DescribeRotationResponse.awaited_nodes:type_name -> bascule.admin.v1.AwaitedNode
-	9, // 2: bascule.admin.v1.DescribeRotationResponse.start_time:type_name -> google.protobuf.Timestamp
-	9, // 3: bascule.admin.v1.DescribeRotationResponse.finish_time:type_name -> google.protobuf.Timestamp
-	6, // 4: bascule.admin.v1.DescribeRotationResponse.authorities:type_name -> bascule.admin.v1.ClusterAuthority
-	9, // 5: bascule.admin.v1.ClusterAuthority.expiration_time:type_name -> google.protobuf.Timestamp
-	1, // 6: bascule.admin.v1.Rotation.StartRotation:input_type -> bascule.admin.v1.StartRotationRequest
-	3, // 7: bascule.admin.v1.Rotation.DescribeRotation:input_type -> bascule.admin.v1.DescribeRotationRequest
-	7, // 8: bascule.admin.v1.Rotation.RetireOldKeys:input_type -> bascule.admin.v1.RetireOldKeysRequest
-	2, // 9: bascule.admin.v1.Rotation.StartRotation:output_type -> bascule.admin.v1.StartRotationResponse
-	4, // 10: bascule.admin.v1.Rotation.DescribeRotation:output_type -> bascule.admin.v1.DescribeRotationResponse
-	8, // 11: bascule.admin.v1.Rotation.RetireOldKeys:output_type -> bascule.admin.v1.RetireOldKeysResponse
-	9, // [9:12] is the sub-list for method output_type
-	6, // [6:9] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	0,  // 0: bascule.admin.v1.DescribeRotationResponse.remaining_steps:type_name -> bascule.admin.v1.RotationStep
+	9,  // 1: bascule.admin.v1.DescribeRotationResponse.awaited_nodes:type_name -> bascule.admin.v1.AwaitedNode
+	16, // 2: bascule.admin.v1.DescribeRotationResponse.start_time:type_name -> google.protobuf.Timestamp
+	16, // 3: bascule.admin.v1.DescribeRotationResponse.finish_time:type_name -> google.protobuf.Timestamp
+	10, // 4: bascule.admin.v1.DescribeRotationResponse.authorities:type_name -> bascule.admin.v1.ClusterAuthority
+	13, // 5: bascule.admin.v1.DescribeRotationResponse.exposed_keys:type_name -> bascule.admin.v1.ExposedKeys
+	16, // 6: bascule.admin.v1.ClusterAuthority.expiration_time:type_name -> google.protobuf.Timestamp
+	16, // 7: bascule.admin.v1.ExposedKeys.exposure_time:type_name -> google.protobuf.Timestamp
+	16, // 8: bascule.admin.v1.ExposedKeys.retirement_time:type_name -> google.protobuf.Timestamp
+	16, // 9: bascule.admin.v1.PostponeRetirementResponse.retirement_time:type_name -> google.protobuf.Timestamp
+	1,  // 10: bascule.admin.v1.Rotation.StartRotation:input_type -> bascule.admin.v1.StartRotationRequest
+	7,  // 11: bascule.admin.v1.Rotation.DescribeRotation:input_type -> bascule.admin.v1.DescribeRotationRequest
+	3,  // 12: bascule.admin.v1.Rotation.RewrapUnderRootKey:input_type -> bascule.admin.v1.RewrapUnderRootKeyRequest
+	5,  // 13: bascule.admin.v1.Rotation.DestroyOldRootKeys:input_type -> bascule.admin.v1.DestroyOldRootKeysRequest
+	11, // 14: bascule.admin.v1.Rotation.RetireOldKeys:input_type -> bascule.admin.v1.RetireOldKeysRequest
+	14, // 15: bascule.admin.v1.Rotation.PostponeRetirement:input_type -> bascule.admin.v1.PostponeRetirementRequest
+	2,  // 16: bascule.admin.v1.Rotation.StartRotation:output_type -> bascule.admin.v1.StartRotationResponse
+	8,  // 17: bascule.admin.v1.Rotation.DescribeRotation:output_type -> bascule.admin.v1.DescribeRotationResponse
+	4,  // 18: bascule.admin.v1.Rotation.RewrapUnderRootKey:output_type -> bascule.admin.v1.RewrapUnderRootKeyResponse
+	6,  // 19: bascule.admin.v1.Rotation.DestroyOldRootKeys:output_type -> bascule.admin.v1.DestroyOldRootKeysResponse
+	12, // 20: bascule.admin.v1.Rotation.RetireOldKeys:output_type -> bascule.admin.v1.RetireOldKeysResponse
+	15, // 21: bascule.admin.v1.Rotation.PostponeRetirement:output_type -> bascule.admin.v1.PostponeRetirementResponse
+	16, // [16:22] is the sub-list for method output_type
+	10, // [10:16] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_rotation_proto_init() }
@@ -776,13 +1358,15 @@ func file_bascule_admin_v1_rotation_proto_init() {
 	if File_bascule_admin_v1_rotation_proto != nil {
 		return
 	}
+	file_bascule_admin_v1_rotation_proto_msgTypes[7].OneofWrappers = []any{}
+	file_bascule_admin_v1_rotation_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_rotation_proto_rawDesc), len(file_bascule_admin_v1_rotation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   8,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,9 +21,12 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Rotation_StartRotation_FullMethodName    = "/bascule.admin.v1.Rotation/StartRotation"
-	Rotation_DescribeRotation_FullMethodName = "/bascule.admin.v1.Rotation/DescribeRotation"
-	Rotation_RetireOldKeys_FullMethodName    = "/bascule.admin.v1.Rotation/RetireOldKeys"
+	Rotation_StartRotation_FullMethodName      = "/bascule.admin.v1.Rotation/StartRotation"
+	Rotation_DescribeRotation_FullMethodName   = "/bascule.admin.v1.Rotation/DescribeRotation"
+	Rotation_RewrapUnderRootKey_FullMethodName = "/bascule.admin.v1.Rotation/RewrapUnderRootKey"
+	Rotation_DestroyOldRootKeys_FullMethodName = "/bascule.admin.v1.Rotation/DestroyOldRootKeys"
+	Rotation_RetireOldKeys_FullMethodName      = "/bascule.admin.v1.Rotation/RetireOldKeys"
+	Rotation_PostponeRetirement_FullMethodName = "/bascule.admin.v1.Rotation/PostponeRetirement"
 )
 
 // RotationClient is the client API for Rotation service.
@@ -41,10 +44,19 @@ type RotationClient interface {
 	//
 	// New keys travel over the connections between nodes, and are stored outside the data folder. Old keys and a copy of
 	// a data folder do not reveal them. But whoever has the old CA's key can pose as a node until the rotation ends, and
-	// as any client until the old keys are retired.
+	// as any client until the old keys are retired. After a node's removal, only certificates on record are accepted.
 	StartRotation(ctx context.Context, in *StartRotationRequest, opts ...grpc.CallOption) (*StartRotationResponse, error)
 	// Returns the progress of the rotation, and the keys that the responding node uses.
 	DescribeRotation(ctx context.Context, in *DescribeRotationRequest, opts ...grpc.CallOption) (*DescribeRotationResponse, error)
+	// Moves data keys from earlier root keys to the active one. The data is not touched and stays readable. One call
+	// moves up to 1,000 data keys in one step; repeat it until `remaining_count` is 0.
+	RewrapUnderRootKey(ctx context.Context, in *RewrapUnderRootKeyRequest, opts ...grpc.CallOption) (*RewrapUnderRootKeyResponse, error)
+	// Starts to remove the root keys before the active one from every node. Fails with INVALID_STATE, and says why, while
+	// anything in the cluster needs them, or the last scheduled backup does and has no recovery key.
+	//
+	// Backups from before the rewrap then open only with a saved copy of the root key file, or with the recovery key. The
+	// permanent key that signs audit logs is derived from the oldest root key, so the current signing key takes its place.
+	DestroyOldRootKeys(ctx context.Context, in *DestroyOldRootKeysRequest, opts ...grpc.CallOption) (*DestroyOldRootKeysResponse, error)
 	// Permanently stops accepting client certificates, join tokens, sessions, receipt handles and page tokens that were
 	// issued under earlier keys, and issues server certificates from the current CA. Fails with INVALID_STATE if the
 	// caller's own certificate is from an earlier CA, while a node is being removed, or, without `force`, if other
@@ -56,6 +68,9 @@ type RotationClient interface {
 	// withdraws the key of role tokens from before a node's removal. Until the retirement, the oldest CA issues the
 	// server certificates.
 	RetireOldKeys(ctx context.Context, in *RetireOldKeysRequest, opts ...grpc.CallOption) (*RetireOldKeysResponse, error)
+	// Moves the deadline at which the cluster retires the keys that a removed node has. Fails with INVALID_STATE if there
+	// is no deadline, or if the retirement has begun.
+	PostponeRetirement(ctx context.Context, in *PostponeRetirementRequest, opts ...grpc.CallOption) (*PostponeRetirementResponse, error)
 }
 
 type rotationClient struct {
@@ -86,10 +101,40 @@ func (c *rotationClient) DescribeRotation(ctx context.Context, in *DescribeRotat
 	return out, nil
 }
 
+func (c *rotationClient) RewrapUnderRootKey(ctx context.Context, in *RewrapUnderRootKeyRequest, opts ...grpc.CallOption) (*RewrapUnderRootKeyResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RewrapUnderRootKeyResponse)
+	err := c.cc.Invoke(ctx, Rotation_RewrapUnderRootKey_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *rotationClient) DestroyOldRootKeys(ctx context.Context, in *DestroyOldRootKeysRequest, opts ...grpc.CallOption) (*DestroyOldRootKeysResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DestroyOldRootKeysResponse)
+	err := c.cc.Invoke(ctx, Rotation_DestroyOldRootKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *rotationClient) RetireOldKeys(ctx context.Context, in *RetireOldKeysRequest, opts ...grpc.CallOption) (*RetireOldKeysResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RetireOldKeysResponse)
 	err := c.cc.Invoke(ctx, Rotation_RetireOldKeys_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *rotationClient) PostponeRetirement(ctx context.Context, in *PostponeRetirementRequest, opts ...grpc.CallOption) (*PostponeRetirementResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PostponeRetirementResponse)
+	err := c.cc.Invoke(ctx, Rotation_PostponeRetirement_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -111,10 +156,19 @@ type RotationServer interface {
 	//
 	// New keys travel over the connections between nodes, and are stored outside the data folder. Old keys and a copy of
 	// a data folder do not reveal them. But whoever has the old CA's key can pose as a node until the rotation ends, and
-	// as any client until the old keys are retired.
+	// as any client until the old keys are retired. After a node's removal, only certificates on record are accepted.
 	StartRotation(context.Context, *StartRotationRequest) (*StartRotationResponse, error)
 	// Returns the progress of the rotation, and the keys that the responding node uses.
 	DescribeRotation(context.Context, *DescribeRotationRequest) (*DescribeRotationResponse, error)
+	// Moves data keys from earlier root keys to the active one. The data is not touched and stays readable. One call
+	// moves up to 1,000 data keys in one step; repeat it until `remaining_count` is 0.
+	RewrapUnderRootKey(context.Context, *RewrapUnderRootKeyRequest) (*RewrapUnderRootKeyResponse, error)
+	// Starts to remove the root keys before the active one from every node. Fails with INVALID_STATE, and says why, while
+	// anything in the cluster needs them, or the last scheduled backup does and has no recovery key.
+	//
+	// Backups from before the rewrap then open only with a saved copy of the root key file, or with the recovery key. The
+	// permanent key that signs audit logs is derived from the oldest root key, so the current signing key takes its place.
+	DestroyOldRootKeys(context.Context, *DestroyOldRootKeysRequest) (*DestroyOldRootKeysResponse, error)
 	// Permanently stops accepting client certificates, join tokens, sessions, receipt handles and page tokens that were
 	// issued under earlier keys, and issues server certificates from the current CA. Fails with INVALID_STATE if the
 	// caller's own certificate is from an earlier CA, while a node is being removed, or, without `force`, if other
@@ -126,6 +180,9 @@ type RotationServer interface {
 	// withdraws the key of role tokens from before a node's removal. Until the retirement, the oldest CA issues the
 	// server certificates.
 	RetireOldKeys(context.Context, *RetireOldKeysRequest) (*RetireOldKeysResponse, error)
+	// Moves the deadline at which the cluster retires the keys that a removed node has. Fails with INVALID_STATE if there
+	// is no deadline, or if the retirement has begun.
+	PostponeRetirement(context.Context, *PostponeRetirementRequest) (*PostponeRetirementResponse, error)
 	mustEmbedUnimplementedRotationServer()
 }
 
@@ -142,8 +199,17 @@ func (UnimplementedRotationServer) StartRotation(context.Context, *StartRotation
 func (UnimplementedRotationServer) DescribeRotation(context.Context, *DescribeRotationRequest) (*DescribeRotationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DescribeRotation not implemented")
 }
+func (UnimplementedRotationServer) RewrapUnderRootKey(context.Context, *RewrapUnderRootKeyRequest) (*RewrapUnderRootKeyResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RewrapUnderRootKey not implemented")
+}
+func (UnimplementedRotationServer) DestroyOldRootKeys(context.Context, *DestroyOldRootKeysRequest) (*DestroyOldRootKeysResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DestroyOldRootKeys not implemented")
+}
 func (UnimplementedRotationServer) RetireOldKeys(context.Context, *RetireOldKeysRequest) (*RetireOldKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RetireOldKeys not implemented")
+}
+func (UnimplementedRotationServer) PostponeRetirement(context.Context, *PostponeRetirementRequest) (*PostponeRetirementResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PostponeRetirement not implemented")
 }
 func (UnimplementedRotationServer) mustEmbedUnimplementedRotationServer() {}
 func (UnimplementedRotationServer) testEmbeddedByValue()                  {}
@@ -202,6 +268,42 @@ func _Rotation_DescribeRotation_Handler(srv interface{}, ctx context.Context, de
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Rotation_RewrapUnderRootKey_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RewrapUnderRootKeyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RotationServer).RewrapUnderRootKey(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Rotation_RewrapUnderRootKey_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RotationServer).RewrapUnderRootKey(ctx, req.(*RewrapUnderRootKeyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Rotation_DestroyOldRootKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DestroyOldRootKeysRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RotationServer).DestroyOldRootKeys(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Rotation_DestroyOldRootKeys_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RotationServer).DestroyOldRootKeys(ctx, req.(*DestroyOldRootKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Rotation_RetireOldKeys_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RetireOldKeysRequest)
 	if err := dec(in); err != nil {
@@ -216,6 +318,24 @@ func _Rotation_RetireOldKeys_Handler(srv interface{}, ctx context.Context, dec f
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(RotationServer).RetireOldKeys(ctx, req.(*RetireOldKeysRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Rotation_PostponeRetirement_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PostponeRetirementRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(RotationServer).PostponeRetirement(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Rotation_PostponeRetirement_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(RotationServer).PostponeRetirement(ctx, req.(*PostponeRetirementRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -236,8 +356,20 @@ var Rotation_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Rotation_DescribeRotation_Handler,
 		},
 		{
+			MethodName: "RewrapUnderRootKey",
+			Handler:    _Rotation_RewrapUnderRootKey_Handler,
+		},
+		{
+			MethodName: "DestroyOldRootKeys",
+			Handler:    _Rotation_DestroyOldRootKeys_Handler,
+		},
+		{
 			MethodName: "RetireOldKeys",
 			Handler:    _Rotation_RetireOldKeys_Handler,
+		},
+		{
+			MethodName: "PostponeRetirement",
+			Handler:    _Rotation_PostponeRetirement_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
