@@ -8,6 +8,7 @@ import base64
 import functools
 import json
 import os
+import re
 import subprocess
 
 import pytest
@@ -327,4 +328,4 @@ def test_grpc_does_not_get_around_a_deny(admin):
         shown, hidden = (run(deny(each), f"{kind} update it --description new") for each in ("sqs:*", action))
         assert hidden.returncode == 0, hidden.stderr
         # A trust policy has no `Resource`.
-        assert "Resource" in shown.stdout and "Resource" not in hidden.stdout, kind
+        assert re.search(r"\bResource\b", shown.stdout) and not re.search(r"\bResource\b", hidden.stdout), kind

@@ -65,6 +65,7 @@ def test_the_aws_endpoint_has_its_own_certificate_and_reloads_it(tmp_path):
 def test_a_check_finds_a_certificate_that_a_reload_would_refuse(daemon, tmp_path, prefix):
     node = [f"--set=node.data={daemon.folder}/data", f"--set=tls.folder={daemon.folder}/pki"]
     node += ["--set=node.region=us-east-1", "--set=node.account=000000000000", "--config=/dev/null"]
+    node += ["--set=node.groups=3", f"--set=keys.root={daemon.folder}/keys/root.key"]
     certify(tmp_path, "public", "first")
     assert "is valid" in basculed("check", *node, *settings(tmp_path, prefix))
     (tmp_path / "public.key").write_text("damaged")

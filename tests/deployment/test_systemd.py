@@ -240,6 +240,8 @@ def test_three_machines_form_a_sealed_cluster_with_backups_as_the_manual_says(la
     move_aside, _, restore, _ = manual("operate/backup.md", "Restore")
     restore = restore.replace("/backups/monday.backup", "s3://bascule-backups/prod --set seal.secret_file=/run/seal")
     restore = restore.replace("--root-key /safe/root.key", "--recovery-key /root/prod/recovery.key")
+    # Without the kernel's resource manager, the simulated TPM runs out of sessions.
+    first.run("systemctl restart tpm")
     first.run(move_aside + manual("security/seal.md", "Commands on a stopped node")[0] + restore)
     first.run("rm /run/seal; systemctl start basculed")
     first.run(manual("security/seal.md", "A new node")[0])
@@ -294,7 +296,8 @@ def test_a_refused_setup_changes_nothing(lan: Lan, package: Path) -> None:
     node1, node2 = "node1.example.internal", "node2.example.internal"
     bucket = "--backup s3://backups/a --backup-endpoint http://127.0.0.1:9"
     first.write("credentials", BUCKET_CREDENTIALS)
-    first.run("touch /etc/empty.toml /run/open /run/short; chmod 644 /etc/empty.toml /run/open; chmod 600 /run/short")
+    first.run("touch /etc/empty.toml /run/open; chmod 644 /etc/empty.toml /run/open")
+    first.run("echo short >/run/short; chmod 600 /run/short")
     for arguments, code, message in [
         ("", 2, "must be init or join"),
         (f"init {node1}", 2, "--region is missing"),

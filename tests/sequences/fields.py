@@ -144,7 +144,6 @@ ALWAYS: dict[str, Values] = {
     "api_key_name key": ["x-key", "x-other"],
     "Schemas.type": ["SCHEMA_TYPE_JSON_SCHEMA_DRAFT4"],
     "preset": ["WEBHOOK_PRESET_GITHUB"],
-    "signer": ["local"],
     "signing_keys": [PUBLIC_KEY],
     "metric_name metric_names": ["FailedInvocations", "MatchedEvents"],
     "log_type": ["ERROR_LOGS", "INFO_LOGS", "TRACE_LOGS"],
@@ -224,7 +223,7 @@ UNSAFE = [
     # The node would ask AWS or the machine's metadata service for credentials.
     "AwsAuthorization.node web_identity",
     # The test's own connections would fail.
-    "authority node_certificates RevokeCertificate.certificate",
+    "authority signer node_certificates RevokeCertificate.certificate",
     # The canaries would stop, because most targets have no role.
     "require_target_roles",
 ]

@@ -164,7 +164,12 @@ impl Cluster {
         let state = self.state.lock().await;
         let principals = TestPrincipals::of(state.nodes.node(1)?).await?;
         principals.user_by(owner, name, policy).await?;
-        Login::write(&state.nodes, name, &principals.certificates().for_seconds(name, CERTIFICATE_SECONDS)?)
+        let user = principals.certificates().for_seconds(name, CERTIFICATE_SECONDS)?;
+        // Only a certificate on record outlasts the removal of a node.
+        let pki = state.nodes.node(1)?.pki();
+        fs::write(pki.join("staged"), &user.cert)?;
+        fs::rename(pki.join("staged"), pki.join(format!("issued-{name}.pem")))?;
+        Login::write(&state.nodes, name, &user)
     }
 
     /// Runs the CLI as the operator.

@@ -44,7 +44,7 @@ async fn three_nodes_form_and_an_event_put_anywhere_is_delivered_once() -> Outco
 async fn a_node_may_have_more_names_than_the_cluster_stores() -> Outcome {
     let names: Vec<_> = (0..20).map(|nth| format!("name-{nth}.example")).collect();
     let environment = vec![("BASCULE__TLS__NAMES".to_owned(), format!("localhost,127.0.0.1,{}", names.join(",")))];
-    let nodes = Nodes::form(&Plan { environment, groups: 1, ..Plan::zones(3) }).await?;
+    let nodes = Nodes::form(&Plan { environment, ..Plan::zones(3) }).await?;
     let listed: Vec<_> = nodes.status(1).await?.nodes.into_iter().filter_map(|it| it.node).collect();
     ensure!(listed.len() == 3 && listed.iter().all(|node| node.names.len() == 16), "{listed:?}");
     nodes.end()

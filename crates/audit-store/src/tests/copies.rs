@@ -123,7 +123,7 @@ fn set_aside(dir: &TempDir) -> usize {
 }
 
 fn damage(dir: &TempDir) -> Vec<String> {
-    inspect(dir.path(), ID.node, true, &cipher(1), &|| true).unwrap().damage
+    inspect(dir.path(), ID.node, false, &cipher(1), &|| true).unwrap().damage
 }
 
 #[tokio::test]
@@ -285,7 +285,7 @@ async fn an_exported_log_reads_the_same_under_another_key_and_name() {
         next = portable.next;
     }
     assert_whole(&imported.reader().unwrap(), 9, "the import").await;
-    assert_eq!(inspect(restored.path(), ID.node, true, &cipher(2), &|| true).unwrap().damage, [""; 0]);
+    assert_eq!(inspect(restored.path(), ID.node, false, &cipher(2), &|| true).unwrap().damage, [""; 0]);
 }
 
 #[tokio::test]
