@@ -7,6 +7,7 @@
 mod counts;
 mod fifo;
 mod group_turns;
+mod key_failures;
 mod long_polls;
 mod move_tasks;
 mod purge;
@@ -57,6 +58,7 @@ use crate::Handlers;
 #[derive(Default)]
 pub(crate) struct Waiting {
     group_turns: group_turns::GroupTurns,
+    key_failures: key_failures::KeyFailures,
     long_polls: long_polls::LongPolls,
     watches: watches::Watches,
 }

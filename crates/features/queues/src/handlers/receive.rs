@@ -155,7 +155,11 @@ impl Handlers {
             messages.extend(decrypted);
             failure = failure.or(refusal);
         }
+        if let Some(failure) = &failure {
+            self.state.key_failures.add(queue, failure, self.services.clock.boot());
+        }
         if messages.is_empty() {
+            let failure = failure.or_else(|| self.state.key_failures.recent(queue, self.services.clock.boot()));
             failure.map_or_else(|| self.check_reach(queue), Err)?;
         }
         Ok(messages)

@@ -1,0 +1,53 @@
+//! Remembers that a queue's messages are hidden because their key is unavailable, so that it does not look empty.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+
+use bascule_api::reasons::Reason;
+use bascule_api::status::Refusal;
+use bascule_model::time::BootMillis;
+use bascule_model::uid::Uid;
+
+use crate::limits::SUBSCRIBE_REDELIVERY_MS;
+
+/// Longer than the messages are hidden, since a leader may be late to show them again.
+const REMEMBERED_MS: u64 = SUBSCRIBE_REDELIVERY_MS + 1_000;
+
+/// The last such failure of each queue on this node.
+#[derive(Default)]
+pub(crate) struct KeyFailures(Mutex<BTreeMap<Uid, (BootMillis, Refusal)>>);
+
+impl KeyFailures {
+    /// Ignores a denial, which concerns only one caller.
+    pub(super) fn add(&self, queue: Uid, refusal: &Refusal, now: BootMillis) {
+        if refusal.reason == Reason::KeyUnavailable {
+            let mut failures = self.0.lock();
+            failures.retain(|_, (at, _)| now.since(*at) < REMEMBERED_MS);
+            failures.insert(queue, (now, refusal.clone()));
+        }
+    }
+
+    pub(super) fn recent(&self, queue: Uid, now: BootMillis) -> Option<Refusal> {
+        self.0.lock().get(&queue).filter(|(at, _)| now.since(*at) < REMEMBERED_MS).map(|(_, refusal)| refusal.clone())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unavailable_key_is_remembered_and_only_while_its_messages_are_hidden() {
+        for (reason, queue, later_ms, expected) in [
+            (Reason::KeyUnavailable, 1, SUBSCRIBE_REDELIVERY_MS, true),
+            (Reason::KeyUnavailable, 1, REMEMBERED_MS, false),
+            (Reason::KeyUnavailable, 2, 0, false),
+            (Reason::AccessDenied, 1, 0, false),
+        ] {
+            let failures = KeyFailures::default();
+            failures.add(Uid(1), &Refusal::new(reason, "why"), BootMillis(0));
+            assert_eq!(failures.recent(Uid(queue), BootMillis(later_ms)).is_some(), expected, "{reason:?} {later_ms}");
+        }
+    }
+}
