@@ -138,6 +138,16 @@ tests:
     exp_samples:
     - {labels: '{alertname="BasculeCannotUnseal"}', value: 1}
     - {labels: '{alertname="BasculeSealNotRewrapped"}', value: 1}
+# A key or certificate is unusable on disk.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x30'}
+  - {series: 'bascule_files_unusable{job="bascule", instance="a"}', values: '1x30'}
+  promql_expr_test:
+  - expr: count by (alertname) (ALERTS{alertstate="firing"})
+    eval_time: 20m
+    exp_samples:
+    - {labels: '{alertname="BasculeFilesUnusable"}', value: 1}
 # A key provider is down.
 - interval: 1m
   input_series:

@@ -112,6 +112,13 @@ groups:
     annotations:
       summary: Node {{ $labels.instance }} may still need an old version of its seal's key.
       runbook_url: docs/troubleshooting.md#seal-fails
+  - alert: BasculeFilesUnusable
+    expr: bascule_files_unusable == 1
+    for: 5m
+    labels: {severity: critical}
+    annotations:
+      summary: Node {{ $labels.instance }} has lost a key or certificate file, or one is invalid; do not restart it.
+      runbook_url: docs/troubleshooting.md#files-unusable
   - alert: BasculeKeyProviderFailing
     expr: >
       sum by (job, instance) (rate(bascule_key_provider_calls_total{operation=~"wrap|unwrap", outcome!="ok"}[2m])) > 0

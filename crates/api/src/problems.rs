@@ -34,6 +34,7 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
     lines.extend(response.disks.iter().filter_map(disk_warning));
     lines.extend(damage::problems(response));
     lines.extend(response.seals.iter().filter_map(seal::problem));
+    lines.extend(response.file_problems.iter().map(|it| format!("node {} {}", it.node_id, it.problem)));
     for it in &response.nodes {
         let node = it.node.clone().unwrap_or_default();
         if !it.reachable && node.state() != NodeState::Joining {
@@ -75,11 +76,18 @@ pub fn find(response: &DescribeClusterResponse) -> Vec<String> {
 pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
     let deadline = response.key_retirement_time.as_ref().and_then(crate::time::millis);
     let deadline = deadline.map(|at| format!(", until the cluster retires them at {}", at.rfc3339_seconds()));
+    let exposed = response.exposed_certificates.first().map(|serial| {
+        format!(
+            ". A removed node has the key of an operator certificate that still works: get another with `basculed \
+             issue --operator`, then run `bascule certificate revoke {serial}`"
+        )
+    });
     (response.accepts_old_keys() || deadline.is_some()).then(|| {
         format!(
             "to do: the keys from before the last rotation are still accepted{}. Give clients new certificates, then \
-             run `bascule cluster rotation retire` (docs/operate/rotation.md)",
-            deadline.unwrap_or_else(|| ", also from a removed node".to_owned())
+             run `bascule cluster rotation retire` (docs/operate/rotation.md){}",
+            deadline.unwrap_or_else(|| ", also from a removed node".to_owned()),
+            exposed.unwrap_or_default()
         )
     })
 }

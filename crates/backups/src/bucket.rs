@@ -16,7 +16,7 @@ use percent_encoding::utf8_percent_encode;
 use bascule_egress::aws::credentials::{Credentials, RoleCredentials};
 use bascule_egress::aws::sigv4::{self, ESCAPED};
 use bascule_egress::aws::{domain, element};
-use bascule_egress::{Egress, Failure, Http, HttpResponse, Outbound, Security};
+use bascule_egress::{Egress, Failure, Http, HttpResponse, Outbound, Security, TRUST};
 use bascule_keyring::signature::sha256_hex;
 use bascule_model::ambient::Clock;
 use bascule_providers::credentials::read_private;
@@ -132,8 +132,9 @@ impl Bucket {
                 if self.has_answered.load(Ordering::Relaxed) { self.patience_ms } else { PATIENCE_MIN_MS };
             if cause.is_some() || self.clock.boot().since(began) >= patience_ms {
                 let path = target.split('?').next().unwrap_or_default();
+                let why = why.replace(TRUST, "to `backup.ca_file`, and restart the node");
                 let text = format!("{method} {}{path} failed: {why}", self.url);
-                let lasting = if is_wrong_tls(&why) { Cause::Other } else { Cause::Outage };
+                let lasting = if is_wrong_setting(&why) { Cause::Other } else { Cause::Outage };
                 return Err(Error { text, cause: cause.unwrap_or(lasting) });
             }
             tokio::time::sleep(Duration::from_millis(pause_ms)).await;
@@ -202,14 +203,14 @@ fn cause(status: u16, code: Option<&str>) -> Option<Cause> {
 }
 
 /// Whether a connection has failed in a way that no wait mends. Only the text of a `Failure` tells that.
-fn is_wrong_tls(why: &str) -> bool {
-    ["certificate", "does not speak TLS"].iter().any(|words| why.contains(words))
+fn is_wrong_setting(why: &str) -> bool {
+    ["certificate", "does not speak TLS", "`proxy.login_file`", "`proxy.names`"].iter().any(|words| why.contains(words))
 }
 
 /// The service that issues a role's credentials can have an outage too.
 fn without_credentials(why: &str) -> Error {
     let is_down = ["the connection failed", "in time", "status 5"].iter().any(|words| why.contains(words));
-    let cause = if is_down && !is_wrong_tls(why) { Cause::Outage } else { Cause::Other };
+    let cause = if is_down && !is_wrong_setting(why) { Cause::Outage } else { Cause::Other };
     Error { text: format!("no AWS credentials: {why}"), cause }
 }
 

@@ -13,6 +13,7 @@ pub mod limits;
 pub mod location;
 pub mod names;
 pub mod part;
+pub mod presence;
 pub mod probe;
 pub mod record;
 pub mod retention;

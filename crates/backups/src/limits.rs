@@ -26,6 +26,8 @@ pub const OBJECT_LIMIT_BYTES: usize = 256 << 20;
 pub const LISTING_LIMIT_NAMES: usize = 10_000_000;
 /// The timeout of one access to a folder, of one request to a bucket, and again of its response's body.
 pub const REQUEST_LIMIT_MS: u64 = 60_000;
+/// How often the leader looks whether the last backup is still there.
+pub const PRESENCE_INTERVAL_MS: u64 = 600_000;
 /// How long a request is repeated at least. A server that has never answered gets no more.
 pub const PATIENCE_MIN_MS: u64 = 7_500;
 /// How long a request is repeated at most. Meanwhile the groups keep a backup's rows pinned, which they give up after

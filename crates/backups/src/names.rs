@@ -8,7 +8,8 @@ use bascule_model::time::Millis;
 
 /// The end of an index's name.
 pub const INDEX_END: &str = ".backup";
-pub(crate) const PARTS_FOLDER: &str = "parts/";
+/// The folder of all parts, in a location.
+pub const PARTS_FOLDER: &str = "parts/";
 /// The length of a time such as `20260102T030405Z`.
 const TIME_CHARS: usize = 16;
 

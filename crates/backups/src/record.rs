@@ -46,6 +46,9 @@ pub struct BackupRecord {
     /// Set if one root key is enough to open the last verified backup. Since feature level 4.
     #[prost(message, optional, tag = "220")]
     pub sole_root_key: Option<SoleRootKey>,
+    /// The customer-managed keys that were given up before the last verified backup began. Since feature level 4.
+    #[prost(uint64, repeated, tag = "221")]
+    pub given_up_keys: Vec<u64>,
 }
 
 /// A root key that opens backups without the help of earlier ones.

@@ -205,6 +205,10 @@ pub const SEAL_RETRY_MS: u64 = 2_000;
 pub const SEAL_CHECK_INTERVAL_MS: u64 = 30_000;
 /// Such a check counts as failed while it takes longer than this.
 pub const SEAL_CHECK_LIMIT_MS: u64 = 30_000;
+/// How often a running node checks the files of its keys and certificates.
+pub const FILE_CHECK_INTERVAL_MS: u64 = 30_000;
+/// How soon it checks them again after it has found a problem.
+pub const FILE_CHECK_CONFIRM_MS: u64 = 5_000;
 /// The largest key file that is sealed.
 pub const KEY_FILE_LIMIT_BYTES: u64 = 1 << 20;
 /// Maximum TLS handshakes in progress on the admin listener.

@@ -14,6 +14,7 @@ pub mod base;
 pub mod bootstrap;
 pub mod cluster_init;
 pub mod features;
+pub mod file_watch;
 pub mod findings;
 mod lent_credentials;
 pub mod load;

@@ -18,7 +18,7 @@ pub mod resolver;
 pub mod rules;
 pub mod stream;
 
-pub use bascule_pki::external::{Tls, TlsSettings};
+pub use bascule_pki::external::{TRUST, Tls, TlsSettings};
 
 pub use crate::address::Address;
 pub use crate::failure::Failure;

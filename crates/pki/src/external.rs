@@ -28,7 +28,7 @@ use crate::server::key_pair_error;
 use crate::stream::{TlsStream, unbuffered};
 use crate::{inventory, pem};
 
-pub use causes::cause_of;
+pub use causes::{TRUST, cause_of};
 
 /// How a connection differs from the node's TLS configuration. It has no `Debug`, because it may hold a key.
 #[derive(Clone, Copy, Default)]

@@ -121,6 +121,20 @@ pub struct NodeReadiness {
     pub near_limits: Vec<NearLimit>,
     /// The state of its seal, if it has one.
     pub seal: Option<SealHealth>,
+    /// What is wrong with the files of its keys and certificates.
+    pub file_problem: Option<String>,
+}
+
+/// How a `file_problem` begins if it would stop the node's next start.
+pub const CANNOT_START: &str = "could not start again";
+
+impl NodeReadiness {
+    /// Whether the node's own checks have found that it would not come back after a stop.
+    #[must_use]
+    pub fn cannot_restart(&self) -> bool {
+        self.seal.as_ref().is_some_and(|seal| !seal.unseal_error.is_empty())
+            || self.file_problem.as_ref().is_some_and(|problem| problem.starts_with(CANNOT_START))
+    }
 }
 
 /// The result of a node's last check of its seal.

@@ -182,6 +182,13 @@ impl KeyFolder {
     }
 }
 
+/// Returns the file of a local key's version, whose reference is `ACCOUNT/NAME`.
+#[must_use]
+pub fn key_file(folder: &Path, reference: &str) -> Option<PathBuf> {
+    let (_, name) = reference.split_once('/')?;
+    is_valid_name(name).then(|| folder.join(format!("{name}.{KEY}")))
+}
+
 fn sync(folder: &Path) -> io::Result<()> {
     File::open(folder)?.sync_all()
 }

@@ -96,6 +96,10 @@ impl Vault {
             reply = self.client.send(self.request(authority, &method, path, token), body).await?;
         }
         match reply.outage() {
+            // Vault gives this the status of a server error.
+            Some(_) if says(&reply, "no such key version") => {
+                Err(refused("the key's version is gone, or below its `min_decryption_version`"))
+            }
             Some(error) => Err(error),
             None => Ok(reply),
         }

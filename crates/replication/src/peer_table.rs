@@ -165,7 +165,7 @@ fn read_space(disk: &DiskSpace) -> DataDisk {
 
 /// Converts a node's readiness to its wire format.
 pub(crate) fn write_readiness(it: NodeReadiness) -> peer::Readiness {
-    let NodeReadiness { not_ready_reason, is_hung, cannot_store, near_limits, seal } = it;
+    let NodeReadiness { not_ready_reason, is_hung, cannot_store, near_limits, seal, file_problem } = it;
     let write = |NearLimit { stage, group }| peer::NearLimit { stage, group: group.map(|group| group.0) };
     let near_limits = near_limits.into_iter().map(write).collect();
     let seal = seal.map(|SealHealth { checked, unseal_error, rewrap_error }| peer::SealHealth {
@@ -174,7 +174,7 @@ pub(crate) fn write_readiness(it: NodeReadiness) -> peer::Readiness {
         rewrap_error,
     });
     let not_ready_reason = not_ready_reason.unwrap_or_default();
-    peer::Readiness { not_ready_reason, hung: is_hung, cannot_store, near_limits, seal }
+    peer::Readiness { not_ready_reason, hung: is_hung, cannot_store, near_limits, seal, file_problem }
 }
 
 fn read_readiness(it: peer::Readiness) -> NodeReadiness {
@@ -186,7 +186,14 @@ fn read_readiness(it: peer::Readiness) -> NodeReadiness {
         unseal_error,
         rewrap_error,
     });
-    NodeReadiness { not_ready_reason, is_hung: it.hung, cannot_store: it.cannot_store, near_limits, seal }
+    NodeReadiness {
+        not_ready_reason,
+        is_hung: it.hung,
+        cannot_store: it.cannot_store,
+        near_limits,
+        seal,
+        file_problem: it.file_problem,
+    }
 }
 
 /// Converts the health of a node's storage to its wire format.

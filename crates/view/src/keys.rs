@@ -173,6 +173,12 @@ impl KeyIndex {
         self.all().filter(|key| key.spec.provider == LOCAL_PROVIDER && !key.spec.state().is_final()).count()
     }
 
+    /// The references of all versions of those keys.
+    pub fn local_versions(&self) -> impl Iterator<Item = &str> {
+        let local = self.all().filter(|key| key.spec.provider == LOCAL_PROVIDER && !key.spec.state().is_final());
+        local.flat_map(|key| &key.spec.versions).map(String::as_str)
+    }
+
     /// Whether there is no customer-managed key.
     #[must_use]
     pub fn is_empty(&self) -> bool {
@@ -241,6 +247,17 @@ impl KeyIndex {
     /// The owners, deleted ones too, of the data keys that a customer-managed key wraps, with the number of those.
     pub fn owners_under(&self, key: Uid) -> impl Iterator<Item = (Uid, u32)> {
         self.owners.iter().filter_map(move |(uid, owner)| Some((*uid, *owner.used.get(&key)?)))
+    }
+
+    /// The customer-managed keys from which a rewrap has moved the last data key. Earlier backups still need them.
+    pub fn given_up(&self) -> BTreeSet<Uid> {
+        let mut keys: BTreeSet<Uid> = self.rewrapped.iter().map(|(uid, _)| *uid).collect();
+        if !keys.is_empty() {
+            for used in self.owners.iter().flat_map(|(_, owner)| owner.used.keys()) {
+                keys.remove(used);
+            }
+        }
+        keys
     }
 
     /// The keys on which the readers of an owner need `kms:Decrypt`: its present key, and the earlier ones whose data

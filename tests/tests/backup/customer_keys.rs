@@ -69,3 +69,23 @@ async fn destroyed_keys_stay_destroyed_and_scheduled_deletions_are_cancelled() -
     ensure!(!decrypts(&[&folder])? && !reads(&restore_with_keys(&backup, &original, "after")?)?);
     TestBackup::create(&original, &original.home().join("later.backup"))?.verify(&[]).map(drop)
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn missing_key_files_are_named_and_no_queue_looks_empty() -> Outcome {
+    let original = Daemon::start(&Options::default().set("node.groups=1"))?;
+    for line in ["encryption-key create k", "queue create q --kms-key-identifier k", "queue send q --body hi"] {
+        run_json(&original, &line.split(' ').collect::<Vec<_>>())?;
+    }
+    let backup = TestBackup::create(&original, &original.home().join("keys.backup"))?;
+    let restored = Daemon::start(&backup.restore(&original.home().join("restored"))?)?;
+    let status_says = async |words: &str| {
+        let says = async || Ok(run(&restored, &["cluster", "status"])?.output.contains(words).then_some(()));
+        until(words, 4 * WAIT_TIMEOUT, says).await
+    };
+    status_says("lacks 1 of the files").await?;
+    ensure!(restored.metrics()?["bascule_files_unusable"] > 0.0);
+    let received = run(&restored, &["queue", "receive", "q", "--timeout", "8"])?;
+    ensure!(received.code != Some(0) && received.errors.contains("KEY_UNAVAILABLE"), "{received:?}");
+    fs::remove_file(restored.home().join("keys/root.key"))?;
+    status_says("could not start again").await
+}

@@ -201,6 +201,45 @@ async fn a_locked_backup_stays_whole_until_it_can_be_deleted() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_that_has_gone_is_made_again_before_the_next_is_due() -> Outcome {
+    let (mut daemon, home) = (Daemon::start(&Options::default().set("node.groups=1"))?, tempfile::tempdir()?);
+    let location = format!("backup.location={}", home.path().display());
+    let settings = [location.as_str(), "backup.interval=365d"];
+    let first = back_up(&mut daemon, &settings, "").await?.last_verified;
+    fs::remove_file(&first)?;
+    let second = back_up(&mut daemon, &settings, &first).await?.last_verified;
+    fs::remove_dir_all(home.path().join("parts"))?;
+    let third = back_up(&mut daemon, &settings, &second).await?;
+    ensure!(third.damage.is_some(), "{third:?}");
+    TestBackup { file: third.last_verified.into(), root_key: daemon.home().join("keys/root.key") }.verify(&[]).map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_backup_follows_a_rewrap_and_a_need_for_a_destroyed_key_is_reported() -> Outcome {
+    let (mut daemon, home) = (Daemon::start(&Options::default().set("node.groups=1"))?, tempfile::tempdir()?);
+    let cli = |daemon: &Daemon, line: &str| run_json(daemon, &line.split(' ').collect::<Vec<_>>());
+    for key in ["a", "b", "c"] {
+        cli(&daemon, &format!("encryption-key create {key}"))?;
+    }
+    cli(&daemon, "queue create q --kms-key-identifier a")?;
+    let location = format!("backup.location={}", home.path().display());
+    let first = back_up(&mut daemon, &[&location, "backup.interval=365d"], "").await?.last_verified;
+    let client = Client::operator(&daemon).await?;
+    let give_up = |old: &str, new: &str| {
+        cli(&daemon, &format!("queue update q --kms-key-identifier {new}"))?;
+        cli(&daemon, &format!("encryption-key rewrap {old} --to {new}"))?;
+        cli(&daemon, &format!("encryption-key disable {old}"))?;
+        cli(&daemon, &format!("encryption-key destroy {old} --yes"))
+    };
+    give_up("a", "b")?;
+    let second = state_with(&client, "a new backup", |it| it.last_verified != first && it.failure.is_empty()).await?;
+    give_up("b", "c")?;
+    let last = state_with(&client, "the report", |it| it.failure.contains("rewrapped and destroyed")).await?;
+    ensure!(last.last_verified == second.last_verified, "{last:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_backup_waits_for_a_server_that_asks_to_slow_down() -> Outcome {
     let (s3, mut daemon) = (S3::start(None).await?, Daemon::start(&Options::default().set("node.groups=1"))?);
     let client = Client::operator(&daemon).await?;

@@ -227,6 +227,7 @@ async fn exposed_keys_are_retired_at_a_deadline_that_is_postponed_on_the_record(
         own["State"] == "EXPOSED" && status["ExposedKeys"]["ExposedCertificates"][0] == own["SerialNumber"],
         "{status}"
     );
+    ensure!(nodes.status(2).await?.exposed_certificates.len() == 1);
     ensure_refused(&command::run(nodes.node(2)?, &words(&postpone(5)))?, "30 to 90")?;
     let postponed = rotation(nodes.node(2)?, &postpone(40))?;
     let exposed = &rotation(nodes.node(2)?, "status")?["ExposedKeys"];

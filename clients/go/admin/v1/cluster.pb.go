@@ -1419,9 +1419,13 @@ type DescribeClusterResponse struct {
 	// How many customer-managed keys the provider `local` has, not counting destroyed ones. No backup holds them.
 	LocalKeyCount uint64 `protobuf:"varint,240,opt,name=local_key_count,json=localKeyCount,proto3" json:"local_key_count,omitempty"`
 	// The seal of each sealed node that can be reached and reports it, ordered by node id.
-	Seals         []*NodeSeal `protobuf:"bytes,230,rep,name=seals,proto3" json:"seals,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Seals []*NodeSeal `protobuf:"bytes,230,rep,name=seals,proto3" json:"seals,omitempty"`
+	// The nodes that can be reached and have found a key, certificate or revocation list missing or invalid on disk.
+	FileProblems []*FileProblem `protobuf:"bytes,231,rep,name=file_problems,json=fileProblems,proto3" json:"file_problems,omitempty"`
+	// The serial numbers of the accepted operator certificates whose key a removed node has.
+	ExposedCertificates []string `protobuf:"bytes,211,rep,name=exposed_certificates,json=exposedCertificates,proto3" json:"exposed_certificates,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *DescribeClusterResponse) Reset() {
@@ -1615,6 +1619,75 @@ func (x *DescribeClusterResponse) GetSeals() []*NodeSeal {
 	return nil
 }
 
+func (x *DescribeClusterResponse) GetFileProblems() []*FileProblem {
+	if x != nil {
+		return x.FileProblems
+	}
+	return nil
+}
+
+func (x *DescribeClusterResponse) GetExposedCertificates() []string {
+	if x != nil {
+		return x.ExposedCertificates
+	}
+	return nil
+}
+
+// A node's problem with the files of its keys and certificates. Each node checks every 30 seconds.
+type FileProblem struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The node.
+	NodeId uint64 `protobuf:"varint,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// What is wrong, and what to do.
+	Problem       string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileProblem) Reset() {
+	*x = FileProblem{}
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileProblem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileProblem) ProtoMessage() {}
+
+func (x *FileProblem) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileProblem.ProtoReflect.Descriptor instead.
+func (*FileProblem) Descriptor() ([]byte, []int) {
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *FileProblem) GetNodeId() uint64 {
+	if x != nil {
+		return x.NodeId
+	}
+	return 0
+}
+
+func (x *FileProblem) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // The result of a node's last check that it could open its seal at the next start.
 type NodeSeal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1632,7 +1705,7 @@ type NodeSeal struct {
 
 func (x *NodeSeal) Reset() {
 	*x = NodeSeal{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1717,7 @@ func (x *NodeSeal) String() string {
 func (*NodeSeal) ProtoMessage() {}
 
 func (x *NodeSeal) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[15]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1730,7 @@ func (x *NodeSeal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeSeal.ProtoReflect.Descriptor instead.
 func (*NodeSeal) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeSeal) GetNodeId() uint64 {
@@ -1701,7 +1774,7 @@ type SignerProblem struct {
 
 func (x *SignerProblem) Reset() {
 	*x = SignerProblem{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1713,7 +1786,7 @@ func (x *SignerProblem) String() string {
 func (*SignerProblem) ProtoMessage() {}
 
 func (x *SignerProblem) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[16]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1726,7 +1799,7 @@ func (x *SignerProblem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SignerProblem.ProtoReflect.Descriptor instead.
 func (*SignerProblem) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SignerProblem) GetNodeId() uint64 {
@@ -1763,7 +1836,7 @@ type Growth struct {
 
 func (x *Growth) Reset() {
 	*x = Growth{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1775,7 +1848,7 @@ func (x *Growth) String() string {
 func (*Growth) ProtoMessage() {}
 
 func (x *Growth) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[17]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1788,7 +1861,7 @@ func (x *Growth) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Growth.ProtoReflect.Descriptor instead.
 func (*Growth) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Growth) GetGroupCount() uint32 {
@@ -1841,7 +1914,7 @@ type NearLimit struct {
 
 func (x *NearLimit) Reset() {
 	*x = NearLimit{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1926,7 @@ func (x *NearLimit) String() string {
 func (*NearLimit) ProtoMessage() {}
 
 func (x *NearLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[18]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1939,7 @@ func (x *NearLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NearLimit.ProtoReflect.Descriptor instead.
 func (*NearLimit) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NearLimit) GetNodeId() uint64 {
@@ -1908,7 +1981,7 @@ type GrowClusterRequest struct {
 
 func (x *GrowClusterRequest) Reset() {
 	*x = GrowClusterRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1920,7 +1993,7 @@ func (x *GrowClusterRequest) String() string {
 func (*GrowClusterRequest) ProtoMessage() {}
 
 func (x *GrowClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[19]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1933,7 +2006,7 @@ func (x *GrowClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowClusterRequest.ProtoReflect.Descriptor instead.
 func (*GrowClusterRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *GrowClusterRequest) GetGroupCount() uint32 {
@@ -1977,7 +2050,7 @@ type GrowClusterResponse struct {
 
 func (x *GrowClusterResponse) Reset() {
 	*x = GrowClusterResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1989,7 +2062,7 @@ func (x *GrowClusterResponse) String() string {
 func (*GrowClusterResponse) ProtoMessage() {}
 
 func (x *GrowClusterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[20]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2002,7 +2075,7 @@ func (x *GrowClusterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrowClusterResponse.ProtoReflect.Descriptor instead.
 func (*GrowClusterResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *GrowClusterResponse) GetGrowth() *Growth {
@@ -2034,7 +2107,7 @@ type DownLink struct {
 
 func (x *DownLink) Reset() {
 	*x = DownLink{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2046,7 +2119,7 @@ func (x *DownLink) String() string {
 func (*DownLink) ProtoMessage() {}
 
 func (x *DownLink) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[21]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2059,7 +2132,7 @@ func (x *DownLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownLink.ProtoReflect.Descriptor instead.
 func (*DownLink) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DownLink) GetRegion() string {
@@ -2131,7 +2204,7 @@ type ScheduledBackups struct {
 
 func (x *ScheduledBackups) Reset() {
 	*x = ScheduledBackups{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2216,7 @@ func (x *ScheduledBackups) String() string {
 func (*ScheduledBackups) ProtoMessage() {}
 
 func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[22]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2229,7 @@ func (x *ScheduledBackups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScheduledBackups.ProtoReflect.Descriptor instead.
 func (*ScheduledBackups) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ScheduledBackups) GetLocation() string {
@@ -2260,7 +2333,7 @@ type BackupDamage struct {
 
 func (x *BackupDamage) Reset() {
 	*x = BackupDamage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2272,7 +2345,7 @@ func (x *BackupDamage) String() string {
 func (*BackupDamage) ProtoMessage() {}
 
 func (x *BackupDamage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[23]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2285,7 +2358,7 @@ func (x *BackupDamage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupDamage.ProtoReflect.Descriptor instead.
 func (*BackupDamage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BackupDamage) GetFoundTime() *timestamppb.Timestamp {
@@ -2343,7 +2416,7 @@ type NodeStorage struct {
 
 func (x *NodeStorage) Reset() {
 	*x = NodeStorage{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2428,7 @@ func (x *NodeStorage) String() string {
 func (*NodeStorage) ProtoMessage() {}
 
 func (x *NodeStorage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[24]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2441,7 @@ func (x *NodeStorage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeStorage.ProtoReflect.Descriptor instead.
 func (*NodeStorage) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *NodeStorage) GetNodeId() uint64 {
@@ -2437,7 +2510,7 @@ type IncompleteArchive struct {
 
 func (x *IncompleteArchive) Reset() {
 	*x = IncompleteArchive{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2522,7 @@ func (x *IncompleteArchive) String() string {
 func (*IncompleteArchive) ProtoMessage() {}
 
 func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[25]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2535,7 @@ func (x *IncompleteArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IncompleteArchive.ProtoReflect.Descriptor instead.
 func (*IncompleteArchive) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *IncompleteArchive) GetArchiveArn() string {
@@ -2516,7 +2589,7 @@ type Upgrade struct {
 
 func (x *Upgrade) Reset() {
 	*x = Upgrade{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2601,7 @@ func (x *Upgrade) String() string {
 func (*Upgrade) ProtoMessage() {}
 
 func (x *Upgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[26]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2614,7 @@ func (x *Upgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upgrade.ProtoReflect.Descriptor instead.
 func (*Upgrade) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Upgrade) GetLevel() uint32 {
@@ -2606,7 +2679,7 @@ type FinishUpgradeRequest struct {
 
 func (x *FinishUpgradeRequest) Reset() {
 	*x = FinishUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2618,7 +2691,7 @@ func (x *FinishUpgradeRequest) String() string {
 func (*FinishUpgradeRequest) ProtoMessage() {}
 
 func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[27]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2631,7 +2704,7 @@ func (x *FinishUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FinishUpgradeRequest) GetRequestId() string {
@@ -2661,7 +2734,7 @@ type FinishUpgradeResponse struct {
 
 func (x *FinishUpgradeResponse) Reset() {
 	*x = FinishUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2673,7 +2746,7 @@ func (x *FinishUpgradeResponse) String() string {
 func (*FinishUpgradeResponse) ProtoMessage() {}
 
 func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[28]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2686,7 +2759,7 @@ func (x *FinishUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinishUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FinishUpgradeResponse) GetLevel() uint32 {
@@ -2718,7 +2791,7 @@ type ListUpgradeChangesRequest struct {
 
 func (x *ListUpgradeChangesRequest) Reset() {
 	*x = ListUpgradeChangesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2730,7 +2803,7 @@ func (x *ListUpgradeChangesRequest) String() string {
 func (*ListUpgradeChangesRequest) ProtoMessage() {}
 
 func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[29]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2743,7 +2816,7 @@ func (x *ListUpgradeChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListUpgradeChangesRequest) GetPageSize() uint32 {
@@ -2783,7 +2856,7 @@ type ListUpgradeChangesResponse struct {
 
 func (x *ListUpgradeChangesResponse) Reset() {
 	*x = ListUpgradeChangesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2795,7 +2868,7 @@ func (x *ListUpgradeChangesResponse) String() string {
 func (*ListUpgradeChangesResponse) ProtoMessage() {}
 
 func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[30]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2808,7 +2881,7 @@ func (x *ListUpgradeChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUpgradeChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListUpgradeChangesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ListUpgradeChangesResponse) GetChanges() []*OutcomeChange {
@@ -2847,7 +2920,7 @@ type OutcomeChange struct {
 
 func (x *OutcomeChange) Reset() {
 	*x = OutcomeChange{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2932,7 @@ func (x *OutcomeChange) String() string {
 func (*OutcomeChange) ProtoMessage() {}
 
 func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[31]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2945,7 @@ func (x *OutcomeChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutcomeChange.ProtoReflect.Descriptor instead.
 func (*OutcomeChange) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *OutcomeChange) GetArn() string {
@@ -2905,7 +2978,7 @@ type HoldUpgradeRequest struct {
 
 func (x *HoldUpgradeRequest) Reset() {
 	*x = HoldUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +2990,7 @@ func (x *HoldUpgradeRequest) String() string {
 func (*HoldUpgradeRequest) ProtoMessage() {}
 
 func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[32]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3003,7 @@ func (x *HoldUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 // The upgrade is held.
@@ -2944,7 +3017,7 @@ type HoldUpgradeResponse struct {
 
 func (x *HoldUpgradeResponse) Reset() {
 	*x = HoldUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3029,7 @@ func (x *HoldUpgradeResponse) String() string {
 func (*HoldUpgradeResponse) ProtoMessage() {}
 
 func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[33]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3042,7 @@ func (x *HoldUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*HoldUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HoldUpgradeResponse) GetUpgrade() *Upgrade {
@@ -2988,7 +3061,7 @@ type ResumeUpgradeRequest struct {
 
 func (x *ResumeUpgradeRequest) Reset() {
 	*x = ResumeUpgradeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3000,7 +3073,7 @@ func (x *ResumeUpgradeRequest) String() string {
 func (*ResumeUpgradeRequest) ProtoMessage() {}
 
 func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[34]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3013,7 +3086,7 @@ func (x *ResumeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 // The upgrade is resumed.
@@ -3027,7 +3100,7 @@ type ResumeUpgradeResponse struct {
 
 func (x *ResumeUpgradeResponse) Reset() {
 	*x = ResumeUpgradeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3039,7 +3112,7 @@ func (x *ResumeUpgradeResponse) String() string {
 func (*ResumeUpgradeResponse) ProtoMessage() {}
 
 func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[35]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3052,7 +3125,7 @@ func (x *ResumeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ResumeUpgradeResponse) GetUpgrade() *Upgrade {
@@ -3081,7 +3154,7 @@ type NodeDisk struct {
 
 func (x *NodeDisk) Reset() {
 	*x = NodeDisk{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3166,7 @@ func (x *NodeDisk) String() string {
 func (*NodeDisk) ProtoMessage() {}
 
 func (x *NodeDisk) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[36]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3179,7 @@ func (x *NodeDisk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeDisk.ProtoReflect.Descriptor instead.
 func (*NodeDisk) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *NodeDisk) GetNodeId() uint64 {
@@ -3161,7 +3234,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3173,7 +3246,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[37]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3186,7 +3259,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListNodesRequest) GetIncludeGone() bool {
@@ -3230,7 +3303,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3242,7 +3315,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[38]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3255,7 +3328,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListNodesResponse) GetNodes() []*Node {
@@ -3291,7 +3364,7 @@ type JoinToken struct {
 
 func (x *JoinToken) Reset() {
 	*x = JoinToken{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3303,7 +3376,7 @@ func (x *JoinToken) String() string {
 func (*JoinToken) ProtoMessage() {}
 
 func (x *JoinToken) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[39]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3316,7 +3389,7 @@ func (x *JoinToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinToken.ProtoReflect.Descriptor instead.
 func (*JoinToken) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *JoinToken) GetId() string {
@@ -3371,7 +3444,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3456,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[40]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3469,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateJoinTokenRequest) GetZone() string {
@@ -3443,7 +3516,7 @@ type CreateJoinTokenResponse struct {
 
 func (x *CreateJoinTokenResponse) Reset() {
 	*x = CreateJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3455,7 +3528,7 @@ func (x *CreateJoinTokenResponse) String() string {
 func (*CreateJoinTokenResponse) ProtoMessage() {}
 
 func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[41]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3468,7 +3541,7 @@ func (x *CreateJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CreateJoinTokenResponse) GetJoinToken() *JoinToken {
@@ -3507,7 +3580,7 @@ type ListJoinTokensRequest struct {
 
 func (x *ListJoinTokensRequest) Reset() {
 	*x = ListJoinTokensRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3592,7 @@ func (x *ListJoinTokensRequest) String() string {
 func (*ListJoinTokensRequest) ProtoMessage() {}
 
 func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[42]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3605,7 @@ func (x *ListJoinTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListJoinTokensRequest) GetPageSize() uint32 {
@@ -3569,7 +3642,7 @@ type ListJoinTokensResponse struct {
 
 func (x *ListJoinTokensResponse) Reset() {
 	*x = ListJoinTokensResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3654,7 @@ func (x *ListJoinTokensResponse) String() string {
 func (*ListJoinTokensResponse) ProtoMessage() {}
 
 func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[43]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3667,7 @@ func (x *ListJoinTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListJoinTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListJoinTokensResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListJoinTokensResponse) GetJoinTokens() []*JoinToken {
@@ -3626,7 +3699,7 @@ type DeleteJoinTokenRequest struct {
 
 func (x *DeleteJoinTokenRequest) Reset() {
 	*x = DeleteJoinTokenRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3638,7 +3711,7 @@ func (x *DeleteJoinTokenRequest) String() string {
 func (*DeleteJoinTokenRequest) ProtoMessage() {}
 
 func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[44]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3651,7 +3724,7 @@ func (x *DeleteJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *DeleteJoinTokenRequest) GetTokenId() string {
@@ -3686,7 +3759,7 @@ type DeleteJoinTokenResponse struct {
 
 func (x *DeleteJoinTokenResponse) Reset() {
 	*x = DeleteJoinTokenResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3698,7 +3771,7 @@ func (x *DeleteJoinTokenResponse) String() string {
 func (*DeleteJoinTokenResponse) ProtoMessage() {}
 
 func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[45]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3711,7 +3784,7 @@ func (x *DeleteJoinTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteJoinTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteJoinTokenResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *DeleteJoinTokenResponse) GetControlIndex() uint64 {
@@ -3736,7 +3809,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3748,7 +3821,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[46]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3761,7 +3834,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *DrainNodeRequest) GetNodeId() uint64 {
@@ -3800,7 +3873,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3812,7 +3885,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[47]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3825,7 +3898,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *DrainNodeResponse) GetNode() *Node {
@@ -3864,7 +3937,7 @@ type ResumeNodeRequest struct {
 
 func (x *ResumeNodeRequest) Reset() {
 	*x = ResumeNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3876,7 +3949,7 @@ func (x *ResumeNodeRequest) String() string {
 func (*ResumeNodeRequest) ProtoMessage() {}
 
 func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[48]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3889,7 +3962,7 @@ func (x *ResumeNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeRequest.ProtoReflect.Descriptor instead.
 func (*ResumeNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ResumeNodeRequest) GetNodeId() uint64 {
@@ -3928,7 +4001,7 @@ type ResumeNodeResponse struct {
 
 func (x *ResumeNodeResponse) Reset() {
 	*x = ResumeNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4013,7 @@ func (x *ResumeNodeResponse) String() string {
 func (*ResumeNodeResponse) ProtoMessage() {}
 
 func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[49]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4026,7 @@ func (x *ResumeNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResumeNodeResponse.ProtoReflect.Descriptor instead.
 func (*ResumeNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResumeNodeResponse) GetNode() *Node {
@@ -3995,7 +4068,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4007,7 +4080,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[50]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4020,7 +4093,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveNodeRequest) GetNodeId() uint64 {
@@ -4068,7 +4141,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4080,7 +4153,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[51]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4093,7 +4166,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveNodeResponse) GetNode() *Node {
@@ -4135,7 +4208,7 @@ type CanStopNodeRequest struct {
 
 func (x *CanStopNodeRequest) Reset() {
 	*x = CanStopNodeRequest{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4147,7 +4220,7 @@ func (x *CanStopNodeRequest) String() string {
 func (*CanStopNodeRequest) ProtoMessage() {}
 
 func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[52]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4160,7 +4233,7 @@ func (x *CanStopNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeRequest.ProtoReflect.Descriptor instead.
 func (*CanStopNodeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CanStopNodeRequest) GetNodeId() uint64 {
@@ -4185,7 +4258,7 @@ type CanStopNodeResponse struct {
 
 func (x *CanStopNodeResponse) Reset() {
 	*x = CanStopNodeResponse{}
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4270,7 @@ func (x *CanStopNodeResponse) String() string {
 func (*CanStopNodeResponse) ProtoMessage() {}
 
 func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[53]
+	mi := &file_bascule_admin_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4283,7 @@ func (x *CanStopNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CanStopNodeResponse.ProtoReflect.Descriptor instead.
 func (*CanStopNodeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_bascule_admin_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CanStopNodeResponse) GetCanStop() bool {
@@ -4336,8 +4409,7 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\rserial_number\x18\x03 \x01(\tR\fserialNumber\x12C\n" +
 	"\x0fexpiration_time\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\x0eexpirationTime\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\"\x18\n" +
-	"\x16DescribeClusterRequest\"\x9c\n" +
-	"\n" +
+	"\x16DescribeClusterRequest\"\x95\v\n" +
 	"\x17DescribeClusterResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x10\n" +
@@ -4365,8 +4437,13 @@ const file_bascule_admin_v1_cluster_proto_rawDesc = "" +
 	"\vnear_limits\x18% \x03(\v2\x1b.bascule.admin.v1.NearLimitR\n" +
 	"nearLimits\x12-\n" +
 	"\x0flocal_key_count\x18\xf0\x01 \x01(\x04B\x04\xd8\xc1\x18\x01R\rlocalKeyCount\x121\n" +
-	"\x05seals\x18\xe6\x01 \x03(\v2\x1a.bascule.admin.v1.NodeSealR\x05sealsB\x13\n" +
-	"\x11_accepts_old_keys\"\xa4\x01\n" +
+	"\x05seals\x18\xe6\x01 \x03(\v2\x1a.bascule.admin.v1.NodeSealR\x05seals\x12C\n" +
+	"\rfile_problems\x18\xe7\x01 \x03(\v2\x1d.bascule.admin.v1.FileProblemR\ffileProblems\x122\n" +
+	"\x14exposed_certificates\x18\xd3\x01 \x03(\tR\x13exposedCertificatesB\x13\n" +
+	"\x11_accepts_old_keys\"@\n" +
+	"\vFileProblem\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x18\n" +
+	"\aproblem\x18\x02 \x01(\tR\aproblem\"\xa4\x01\n" +
 	"\bNodeSeal\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x129\n" +
 	"\n" +
@@ -4624,7 +4701,7 @@ func file_bascule_admin_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_admin_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_bascule_admin_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 55)
 var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(NodeState)(0),                          // 0: bascule.admin.v1.NodeState
 	(PlanAction)(0),                         // 1: bascule.admin.v1.PlanAction
@@ -4645,141 +4722,143 @@ var file_bascule_admin_v1_cluster_proto_goTypes = []any{
 	(*EndingCertificate)(nil),               // 16: bascule.admin.v1.EndingCertificate
 	(*DescribeClusterRequest)(nil),          // 17: bascule.admin.v1.DescribeClusterRequest
 	(*DescribeClusterResponse)(nil),         // 18: bascule.admin.v1.DescribeClusterResponse
-	(*NodeSeal)(nil),                        // 19: bascule.admin.v1.NodeSeal
-	(*SignerProblem)(nil),                   // 20: bascule.admin.v1.SignerProblem
-	(*Growth)(nil),                          // 21: bascule.admin.v1.Growth
-	(*NearLimit)(nil),                       // 22: bascule.admin.v1.NearLimit
-	(*GrowClusterRequest)(nil),              // 23: bascule.admin.v1.GrowClusterRequest
-	(*GrowClusterResponse)(nil),             // 24: bascule.admin.v1.GrowClusterResponse
-	(*DownLink)(nil),                        // 25: bascule.admin.v1.DownLink
-	(*ScheduledBackups)(nil),                // 26: bascule.admin.v1.ScheduledBackups
-	(*BackupDamage)(nil),                    // 27: bascule.admin.v1.BackupDamage
-	(*NodeStorage)(nil),                     // 28: bascule.admin.v1.NodeStorage
-	(*IncompleteArchive)(nil),               // 29: bascule.admin.v1.IncompleteArchive
-	(*Upgrade)(nil),                         // 30: bascule.admin.v1.Upgrade
-	(*FinishUpgradeRequest)(nil),            // 31: bascule.admin.v1.FinishUpgradeRequest
-	(*FinishUpgradeResponse)(nil),           // 32: bascule.admin.v1.FinishUpgradeResponse
-	(*ListUpgradeChangesRequest)(nil),       // 33: bascule.admin.v1.ListUpgradeChangesRequest
-	(*ListUpgradeChangesResponse)(nil),      // 34: bascule.admin.v1.ListUpgradeChangesResponse
-	(*OutcomeChange)(nil),                   // 35: bascule.admin.v1.OutcomeChange
-	(*HoldUpgradeRequest)(nil),              // 36: bascule.admin.v1.HoldUpgradeRequest
-	(*HoldUpgradeResponse)(nil),             // 37: bascule.admin.v1.HoldUpgradeResponse
-	(*ResumeUpgradeRequest)(nil),            // 38: bascule.admin.v1.ResumeUpgradeRequest
-	(*ResumeUpgradeResponse)(nil),           // 39: bascule.admin.v1.ResumeUpgradeResponse
-	(*NodeDisk)(nil),                        // 40: bascule.admin.v1.NodeDisk
-	(*ListNodesRequest)(nil),                // 41: bascule.admin.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),               // 42: bascule.admin.v1.ListNodesResponse
-	(*JoinToken)(nil),                       // 43: bascule.admin.v1.JoinToken
-	(*CreateJoinTokenRequest)(nil),          // 44: bascule.admin.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenResponse)(nil),         // 45: bascule.admin.v1.CreateJoinTokenResponse
-	(*ListJoinTokensRequest)(nil),           // 46: bascule.admin.v1.ListJoinTokensRequest
-	(*ListJoinTokensResponse)(nil),          // 47: bascule.admin.v1.ListJoinTokensResponse
-	(*DeleteJoinTokenRequest)(nil),          // 48: bascule.admin.v1.DeleteJoinTokenRequest
-	(*DeleteJoinTokenResponse)(nil),         // 49: bascule.admin.v1.DeleteJoinTokenResponse
-	(*DrainNodeRequest)(nil),                // 50: bascule.admin.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),               // 51: bascule.admin.v1.DrainNodeResponse
-	(*ResumeNodeRequest)(nil),               // 52: bascule.admin.v1.ResumeNodeRequest
-	(*ResumeNodeResponse)(nil),              // 53: bascule.admin.v1.ResumeNodeResponse
-	(*RemoveNodeRequest)(nil),               // 54: bascule.admin.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),              // 55: bascule.admin.v1.RemoveNodeResponse
-	(*CanStopNodeRequest)(nil),              // 56: bascule.admin.v1.CanStopNodeRequest
-	(*CanStopNodeResponse)(nil),             // 57: bascule.admin.v1.CanStopNodeResponse
-	(*timestamppb.Timestamp)(nil),           // 58: google.protobuf.Timestamp
-	(*v1.ArchiveGap)(nil),                   // 59: bascule.v1.ArchiveGap
-	(*v1.Warning)(nil),                      // 60: bascule.v1.Warning
+	(*FileProblem)(nil),                     // 19: bascule.admin.v1.FileProblem
+	(*NodeSeal)(nil),                        // 20: bascule.admin.v1.NodeSeal
+	(*SignerProblem)(nil),                   // 21: bascule.admin.v1.SignerProblem
+	(*Growth)(nil),                          // 22: bascule.admin.v1.Growth
+	(*NearLimit)(nil),                       // 23: bascule.admin.v1.NearLimit
+	(*GrowClusterRequest)(nil),              // 24: bascule.admin.v1.GrowClusterRequest
+	(*GrowClusterResponse)(nil),             // 25: bascule.admin.v1.GrowClusterResponse
+	(*DownLink)(nil),                        // 26: bascule.admin.v1.DownLink
+	(*ScheduledBackups)(nil),                // 27: bascule.admin.v1.ScheduledBackups
+	(*BackupDamage)(nil),                    // 28: bascule.admin.v1.BackupDamage
+	(*NodeStorage)(nil),                     // 29: bascule.admin.v1.NodeStorage
+	(*IncompleteArchive)(nil),               // 30: bascule.admin.v1.IncompleteArchive
+	(*Upgrade)(nil),                         // 31: bascule.admin.v1.Upgrade
+	(*FinishUpgradeRequest)(nil),            // 32: bascule.admin.v1.FinishUpgradeRequest
+	(*FinishUpgradeResponse)(nil),           // 33: bascule.admin.v1.FinishUpgradeResponse
+	(*ListUpgradeChangesRequest)(nil),       // 34: bascule.admin.v1.ListUpgradeChangesRequest
+	(*ListUpgradeChangesResponse)(nil),      // 35: bascule.admin.v1.ListUpgradeChangesResponse
+	(*OutcomeChange)(nil),                   // 36: bascule.admin.v1.OutcomeChange
+	(*HoldUpgradeRequest)(nil),              // 37: bascule.admin.v1.HoldUpgradeRequest
+	(*HoldUpgradeResponse)(nil),             // 38: bascule.admin.v1.HoldUpgradeResponse
+	(*ResumeUpgradeRequest)(nil),            // 39: bascule.admin.v1.ResumeUpgradeRequest
+	(*ResumeUpgradeResponse)(nil),           // 40: bascule.admin.v1.ResumeUpgradeResponse
+	(*NodeDisk)(nil),                        // 41: bascule.admin.v1.NodeDisk
+	(*ListNodesRequest)(nil),                // 42: bascule.admin.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),               // 43: bascule.admin.v1.ListNodesResponse
+	(*JoinToken)(nil),                       // 44: bascule.admin.v1.JoinToken
+	(*CreateJoinTokenRequest)(nil),          // 45: bascule.admin.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenResponse)(nil),         // 46: bascule.admin.v1.CreateJoinTokenResponse
+	(*ListJoinTokensRequest)(nil),           // 47: bascule.admin.v1.ListJoinTokensRequest
+	(*ListJoinTokensResponse)(nil),          // 48: bascule.admin.v1.ListJoinTokensResponse
+	(*DeleteJoinTokenRequest)(nil),          // 49: bascule.admin.v1.DeleteJoinTokenRequest
+	(*DeleteJoinTokenResponse)(nil),         // 50: bascule.admin.v1.DeleteJoinTokenResponse
+	(*DrainNodeRequest)(nil),                // 51: bascule.admin.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),               // 52: bascule.admin.v1.DrainNodeResponse
+	(*ResumeNodeRequest)(nil),               // 53: bascule.admin.v1.ResumeNodeRequest
+	(*ResumeNodeResponse)(nil),              // 54: bascule.admin.v1.ResumeNodeResponse
+	(*RemoveNodeRequest)(nil),               // 55: bascule.admin.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),              // 56: bascule.admin.v1.RemoveNodeResponse
+	(*CanStopNodeRequest)(nil),              // 57: bascule.admin.v1.CanStopNodeRequest
+	(*CanStopNodeResponse)(nil),             // 58: bascule.admin.v1.CanStopNodeResponse
+	(*timestamppb.Timestamp)(nil),           // 59: google.protobuf.Timestamp
+	(*v1.ArchiveGap)(nil),                   // 60: bascule.v1.ArchiveGap
+	(*v1.Warning)(nil),                      // 61: bascule.v1.Warning
 }
 var file_bascule_admin_v1_cluster_proto_depIdxs = []int32{
 	4,  // 0: bascule.admin.v1.DescribeClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	4,  // 1: bascule.admin.v1.UpdateClusterSettingsResponse.settings:type_name -> bascule.admin.v1.ClusterSettings
 	0,  // 2: bascule.admin.v1.Node.state:type_name -> bascule.admin.v1.NodeState
-	58, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
-	58, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
+	59, // 3: bascule.admin.v1.Node.joined_time:type_name -> google.protobuf.Timestamp
+	59, // 4: bascule.admin.v1.Node.last_modified_time:type_name -> google.protobuf.Timestamp
 	9,  // 5: bascule.admin.v1.NodeSight.node:type_name -> bascule.admin.v1.Node
-	58, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
+	59, // 6: bascule.admin.v1.NodeSight.began_time:type_name -> google.protobuf.Timestamp
 	11, // 7: bascule.admin.v1.Group.replicas:type_name -> bascule.admin.v1.GroupReplica
 	1,  // 8: bascule.admin.v1.PlanStep.action:type_name -> bascule.admin.v1.PlanAction
 	13, // 9: bascule.admin.v1.Plan.assignments:type_name -> bascule.admin.v1.GroupAssignment
 	14, // 10: bascule.admin.v1.Plan.steps:type_name -> bascule.admin.v1.PlanStep
 	2,  // 11: bascule.admin.v1.EndingCertificate.owner:type_name -> bascule.admin.v1.CertificateOwner
-	58, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
+	59, // 12: bascule.admin.v1.EndingCertificate.expiration_time:type_name -> google.protobuf.Timestamp
 	10, // 13: bascule.admin.v1.DescribeClusterResponse.nodes:type_name -> bascule.admin.v1.NodeSight
 	12, // 14: bascule.admin.v1.DescribeClusterResponse.groups:type_name -> bascule.admin.v1.Group
-	29, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
+	30, // 15: bascule.admin.v1.DescribeClusterResponse.incomplete_archives:type_name -> bascule.admin.v1.IncompleteArchive
 	15, // 16: bascule.admin.v1.DescribeClusterResponse.plan:type_name -> bascule.admin.v1.Plan
-	40, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
-	30, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	41, // 17: bascule.admin.v1.DescribeClusterResponse.disks:type_name -> bascule.admin.v1.NodeDisk
+	31, // 18: bascule.admin.v1.DescribeClusterResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
 	16, // 19: bascule.admin.v1.DescribeClusterResponse.ending_certificates:type_name -> bascule.admin.v1.EndingCertificate
-	20, // 20: bascule.admin.v1.DescribeClusterResponse.signer_problems:type_name -> bascule.admin.v1.SignerProblem
-	28, // 21: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
-	58, // 22: bascule.admin.v1.DescribeClusterResponse.key_retirement_time:type_name -> google.protobuf.Timestamp
-	26, // 23: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
-	25, // 24: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
-	21, // 25: bascule.admin.v1.DescribeClusterResponse.growth:type_name -> bascule.admin.v1.Growth
-	22, // 26: bascule.admin.v1.DescribeClusterResponse.near_limits:type_name -> bascule.admin.v1.NearLimit
-	19, // 27: bascule.admin.v1.DescribeClusterResponse.seals:type_name -> bascule.admin.v1.NodeSeal
-	58, // 28: bascule.admin.v1.NodeSeal.check_time:type_name -> google.protobuf.Timestamp
-	21, // 29: bascule.admin.v1.GrowClusterResponse.growth:type_name -> bascule.admin.v1.Growth
-	58, // 30: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
-	27, // 31: bascule.admin.v1.ScheduledBackups.damage:type_name -> bascule.admin.v1.BackupDamage
-	58, // 32: bascule.admin.v1.BackupDamage.found_time:type_name -> google.protobuf.Timestamp
-	58, // 33: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
-	58, // 34: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
-	59, // 35: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
-	58, // 36: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
-	35, // 37: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
-	35, // 38: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
-	30, // 39: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	30, // 40: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
-	3,  // 41: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
-	9,  // 42: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
-	58, // 43: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
-	58, // 44: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
-	43, // 45: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
-	43, // 46: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
-	9,  // 47: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 48: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 49: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 50: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	9,  // 51: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
-	15, // 52: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
-	60, // 53: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
-	17, // 54: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
-	5,  // 55: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
-	7,  // 56: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
-	41, // 57: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
-	44, // 58: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
-	46, // 59: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
-	48, // 60: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
-	50, // 61: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
-	52, // 62: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
-	54, // 63: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
-	56, // 64: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
-	23, // 65: bascule.admin.v1.Cluster.GrowCluster:input_type -> bascule.admin.v1.GrowClusterRequest
-	31, // 66: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
-	36, // 67: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
-	38, // 68: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
-	33, // 69: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
-	18, // 70: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
-	6,  // 71: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
-	8,  // 72: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
-	42, // 73: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
-	45, // 74: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
-	47, // 75: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
-	49, // 76: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
-	51, // 77: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
-	53, // 78: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
-	55, // 79: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
-	57, // 80: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
-	24, // 81: bascule.admin.v1.Cluster.GrowCluster:output_type -> bascule.admin.v1.GrowClusterResponse
-	32, // 82: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
-	37, // 83: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
-	39, // 84: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
-	34, // 85: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
-	70, // [70:86] is the sub-list for method output_type
-	54, // [54:70] is the sub-list for method input_type
-	54, // [54:54] is the sub-list for extension type_name
-	54, // [54:54] is the sub-list for extension extendee
-	0,  // [0:54] is the sub-list for field type_name
+	21, // 20: bascule.admin.v1.DescribeClusterResponse.signer_problems:type_name -> bascule.admin.v1.SignerProblem
+	29, // 21: bascule.admin.v1.DescribeClusterResponse.storage:type_name -> bascule.admin.v1.NodeStorage
+	59, // 22: bascule.admin.v1.DescribeClusterResponse.key_retirement_time:type_name -> google.protobuf.Timestamp
+	27, // 23: bascule.admin.v1.DescribeClusterResponse.backups:type_name -> bascule.admin.v1.ScheduledBackups
+	26, // 24: bascule.admin.v1.DescribeClusterResponse.down_links:type_name -> bascule.admin.v1.DownLink
+	22, // 25: bascule.admin.v1.DescribeClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	23, // 26: bascule.admin.v1.DescribeClusterResponse.near_limits:type_name -> bascule.admin.v1.NearLimit
+	20, // 27: bascule.admin.v1.DescribeClusterResponse.seals:type_name -> bascule.admin.v1.NodeSeal
+	19, // 28: bascule.admin.v1.DescribeClusterResponse.file_problems:type_name -> bascule.admin.v1.FileProblem
+	59, // 29: bascule.admin.v1.NodeSeal.check_time:type_name -> google.protobuf.Timestamp
+	22, // 30: bascule.admin.v1.GrowClusterResponse.growth:type_name -> bascule.admin.v1.Growth
+	59, // 31: bascule.admin.v1.ScheduledBackups.last_verified_time:type_name -> google.protobuf.Timestamp
+	28, // 32: bascule.admin.v1.ScheduledBackups.damage:type_name -> bascule.admin.v1.BackupDamage
+	59, // 33: bascule.admin.v1.BackupDamage.found_time:type_name -> google.protobuf.Timestamp
+	59, // 34: bascule.admin.v1.NodeStorage.scrub_time:type_name -> google.protobuf.Timestamp
+	59, // 35: bascule.admin.v1.NodeStorage.repair_time:type_name -> google.protobuf.Timestamp
+	60, // 36: bascule.admin.v1.IncompleteArchive.missing:type_name -> bascule.v1.ArchiveGap
+	59, // 37: bascule.admin.v1.Upgrade.raise_time:type_name -> google.protobuf.Timestamp
+	36, // 38: bascule.admin.v1.ListUpgradeChangesResponse.changes:type_name -> bascule.admin.v1.OutcomeChange
+	36, // 39: bascule.admin.v1.ListUpgradeChangesResponse.behavior_changes:type_name -> bascule.admin.v1.OutcomeChange
+	31, // 40: bascule.admin.v1.HoldUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	31, // 41: bascule.admin.v1.ResumeUpgradeResponse.upgrade:type_name -> bascule.admin.v1.Upgrade
+	3,  // 42: bascule.admin.v1.NodeDisk.stage:type_name -> bascule.admin.v1.DiskStage
+	9,  // 43: bascule.admin.v1.ListNodesResponse.nodes:type_name -> bascule.admin.v1.Node
+	59, // 44: bascule.admin.v1.JoinToken.creation_time:type_name -> google.protobuf.Timestamp
+	59, // 45: bascule.admin.v1.JoinToken.expiration_time:type_name -> google.protobuf.Timestamp
+	44, // 46: bascule.admin.v1.CreateJoinTokenResponse.join_token:type_name -> bascule.admin.v1.JoinToken
+	44, // 47: bascule.admin.v1.ListJoinTokensResponse.join_tokens:type_name -> bascule.admin.v1.JoinToken
+	9,  // 48: bascule.admin.v1.DrainNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 49: bascule.admin.v1.DrainNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 50: bascule.admin.v1.ResumeNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 51: bascule.admin.v1.ResumeNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	9,  // 52: bascule.admin.v1.RemoveNodeResponse.node:type_name -> bascule.admin.v1.Node
+	15, // 53: bascule.admin.v1.RemoveNodeResponse.plan:type_name -> bascule.admin.v1.Plan
+	61, // 54: bascule.admin.v1.RemoveNodeResponse.warnings:type_name -> bascule.v1.Warning
+	17, // 55: bascule.admin.v1.Cluster.DescribeCluster:input_type -> bascule.admin.v1.DescribeClusterRequest
+	5,  // 56: bascule.admin.v1.Cluster.DescribeClusterSettings:input_type -> bascule.admin.v1.DescribeClusterSettingsRequest
+	7,  // 57: bascule.admin.v1.Cluster.UpdateClusterSettings:input_type -> bascule.admin.v1.UpdateClusterSettingsRequest
+	42, // 58: bascule.admin.v1.Cluster.ListNodes:input_type -> bascule.admin.v1.ListNodesRequest
+	45, // 59: bascule.admin.v1.Cluster.CreateJoinToken:input_type -> bascule.admin.v1.CreateJoinTokenRequest
+	47, // 60: bascule.admin.v1.Cluster.ListJoinTokens:input_type -> bascule.admin.v1.ListJoinTokensRequest
+	49, // 61: bascule.admin.v1.Cluster.DeleteJoinToken:input_type -> bascule.admin.v1.DeleteJoinTokenRequest
+	51, // 62: bascule.admin.v1.Cluster.DrainNode:input_type -> bascule.admin.v1.DrainNodeRequest
+	53, // 63: bascule.admin.v1.Cluster.ResumeNode:input_type -> bascule.admin.v1.ResumeNodeRequest
+	55, // 64: bascule.admin.v1.Cluster.RemoveNode:input_type -> bascule.admin.v1.RemoveNodeRequest
+	57, // 65: bascule.admin.v1.Cluster.CanStopNode:input_type -> bascule.admin.v1.CanStopNodeRequest
+	24, // 66: bascule.admin.v1.Cluster.GrowCluster:input_type -> bascule.admin.v1.GrowClusterRequest
+	32, // 67: bascule.admin.v1.Cluster.FinishUpgrade:input_type -> bascule.admin.v1.FinishUpgradeRequest
+	37, // 68: bascule.admin.v1.Cluster.HoldUpgrade:input_type -> bascule.admin.v1.HoldUpgradeRequest
+	39, // 69: bascule.admin.v1.Cluster.ResumeUpgrade:input_type -> bascule.admin.v1.ResumeUpgradeRequest
+	34, // 70: bascule.admin.v1.Cluster.ListUpgradeChanges:input_type -> bascule.admin.v1.ListUpgradeChangesRequest
+	18, // 71: bascule.admin.v1.Cluster.DescribeCluster:output_type -> bascule.admin.v1.DescribeClusterResponse
+	6,  // 72: bascule.admin.v1.Cluster.DescribeClusterSettings:output_type -> bascule.admin.v1.DescribeClusterSettingsResponse
+	8,  // 73: bascule.admin.v1.Cluster.UpdateClusterSettings:output_type -> bascule.admin.v1.UpdateClusterSettingsResponse
+	43, // 74: bascule.admin.v1.Cluster.ListNodes:output_type -> bascule.admin.v1.ListNodesResponse
+	46, // 75: bascule.admin.v1.Cluster.CreateJoinToken:output_type -> bascule.admin.v1.CreateJoinTokenResponse
+	48, // 76: bascule.admin.v1.Cluster.ListJoinTokens:output_type -> bascule.admin.v1.ListJoinTokensResponse
+	50, // 77: bascule.admin.v1.Cluster.DeleteJoinToken:output_type -> bascule.admin.v1.DeleteJoinTokenResponse
+	52, // 78: bascule.admin.v1.Cluster.DrainNode:output_type -> bascule.admin.v1.DrainNodeResponse
+	54, // 79: bascule.admin.v1.Cluster.ResumeNode:output_type -> bascule.admin.v1.ResumeNodeResponse
+	56, // 80: bascule.admin.v1.Cluster.RemoveNode:output_type -> bascule.admin.v1.RemoveNodeResponse
+	58, // 81: bascule.admin.v1.Cluster.CanStopNode:output_type -> bascule.admin.v1.CanStopNodeResponse
+	25, // 82: bascule.admin.v1.Cluster.GrowCluster:output_type -> bascule.admin.v1.GrowClusterResponse
+	33, // 83: bascule.admin.v1.Cluster.FinishUpgrade:output_type -> bascule.admin.v1.FinishUpgradeResponse
+	38, // 84: bascule.admin.v1.Cluster.HoldUpgrade:output_type -> bascule.admin.v1.HoldUpgradeResponse
+	40, // 85: bascule.admin.v1.Cluster.ResumeUpgrade:output_type -> bascule.admin.v1.ResumeUpgradeResponse
+	35, // 86: bascule.admin.v1.Cluster.ListUpgradeChanges:output_type -> bascule.admin.v1.ListUpgradeChangesResponse
+	71, // [71:87] is the sub-list for method output_type
+	55, // [55:71] is the sub-list for method input_type
+	55, // [55:55] is the sub-list for extension type_name
+	55, // [55:55] is the sub-list for extension extendee
+	0,  // [0:55] is the sub-list for field type_name
 }
 
 func init() { file_bascule_admin_v1_cluster_proto_init() }
@@ -4791,14 +4870,14 @@ func file_bascule_admin_v1_cluster_proto_init() {
 	file_bascule_admin_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
 	file_bascule_admin_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_bascule_admin_v1_cluster_proto_msgTypes[22].OneofWrappers = []any{}
+	file_bascule_admin_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_admin_v1_cluster_proto_rawDesc), len(file_bascule_admin_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   54,
+			NumMessages:   55,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -65,7 +65,7 @@ pub fn evaluate(readings: &Readings, options: CheckOptions) -> DoctorReport {
 }
 
 /// The checks that need a valid configuration.
-const NODE_CHECKS: [Check; 33] = [
+const NODE_CHECKS: [Check; 36] = [
     Check::DataFolder,
     Check::LogFolder,
     Check::FileSystem,
@@ -82,6 +82,7 @@ const NODE_CHECKS: [Check; 33] = [
     Check::RecoveryKey,
     Check::BackupLocation,
     Check::RootKey,
+    Check::LocalKeys,
     Check::StoredData,
     Check::Scrub,
     Check::Archives,
@@ -95,6 +96,8 @@ const NODE_CHECKS: [Check; 33] = [
     Check::AdminPort,
     Check::PeerPort,
     Check::RegionPort,
+    Check::AwsPort,
+    Check::ConsolePort,
     Check::PeerCertificate,
     Check::Peers,
     Check::PeerClocks,

@@ -75,6 +75,8 @@ pub enum Check {
     BackupLocation,
     /// Whether the root key decrypts the keys in the data folder.
     RootKey,
+    /// Whether the local customer-managed keys have their files.
+    LocalKeys,
     /// Whether the databases are intact, belong to this node, and are consistent with each other.
     StoredData,
     /// Whether the node looks for damage before the data is needed.
@@ -101,6 +103,10 @@ pub enum Check {
     PeerPort,
     /// The port for linked regions.
     RegionPort,
+    /// The port of the AWS endpoint.
+    AwsPort,
+    /// The port of the console.
+    ConsolePort,
     /// Whether peers would accept this node's certificate.
     PeerCertificate,
     /// Whether the peers respond.
@@ -119,7 +125,7 @@ pub enum Check {
 
 impl Check {
     /// All checks, in report order.
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 43] = [
         Self::Configuration,
         Self::DataFolder,
         Self::LogFolder,
@@ -140,6 +146,7 @@ impl Check {
         Self::RecoveryKey,
         Self::BackupLocation,
         Self::RootKey,
+        Self::LocalKeys,
         Self::StoredData,
         Self::Scrub,
         Self::Archives,
@@ -153,6 +160,8 @@ impl Check {
         Self::AdminPort,
         Self::PeerPort,
         Self::RegionPort,
+        Self::AwsPort,
+        Self::ConsolePort,
         Self::PeerCertificate,
         Self::Peers,
         Self::PeerClocks,
@@ -199,6 +208,9 @@ impl Check {
             Self::AdminPort => "admin_port",
             Self::PeerPort => "peer_port",
             Self::RegionPort => "region_port",
+            Self::AwsPort => "aws_port",
+            Self::ConsolePort => "console_port",
+            Self::LocalKeys => "local_keys",
             Self::PeerCertificate => "peer_certificate",
             Self::Peers => "peers",
             Self::PeerClocks => "peer_clocks",
@@ -258,6 +270,9 @@ impl Check {
             Self::AdminPort => "readiness checks and metrics scrapers use this port",
             Self::PeerPort => "peers connect to this port, and join tokens refer to it",
             Self::RegionPort => "linked regions send their events to this port",
+            Self::AwsPort => "AWS clients connect to this port",
+            Self::ConsolePort => "browsers connect to this port",
+            Self::LocalKeys => "no backup holds these keys, and their data is unreadable without them",
             Self::PeerCertificate => "peers reject all requests from a node whose certificate they cannot verify",
             Self::Peers => "without a majority of nodes, writes fail, and after ten seconds all calls are rejected",
             Self::PeerClocks => "a node whose clock is off by more than two seconds gives up leadership of its groups",

@@ -13,6 +13,7 @@ mod control_state;
 pub mod disk;
 pub mod folder;
 pub mod host;
+mod local_keys;
 pub mod paths;
 pub mod peers;
 pub mod ports;
@@ -61,6 +62,7 @@ fn node(settings: &Settings, config_file: Option<&Path>, env: &Env) -> NodeReadi
         keys: folder::keys(settings),
         archive_gaps: archives::read(settings, &folder, &stored, env),
         cluster_settings: cluster_settings::read(settings, &folder, &stored, env),
+        local_keys: local_keys::read(settings, &folder, &stored, env),
         stored,
         scrubs: settings.scrub.bytes_per_second > 0,
         seal: seal.clone(),
@@ -75,6 +77,8 @@ fn node(settings: &Settings, config_file: Option<&Path>, env: &Env) -> NodeReadi
         peers: peers::read(settings, env),
         ports,
         region_port: settings.listen.region.map(|address| ports::probe("listen.region", address)),
+        aws_port: settings.listen.aws.map(|address| ports::probe("listen.aws", address)),
+        console_port: settings.listen.console.map(|address| ports::probe("listen.console", address)),
         sandbox: sandbox::read(settings, &folder.holder),
         connections: settings.limits.connections as u64
             * (1 + u64::from(settings.listen.aws.is_some()) + u64::from(settings.listen.region.is_some()))

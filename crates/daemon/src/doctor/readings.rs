@@ -116,6 +116,12 @@ pub struct NodeReadings {
     pub ports: [PortReadings; 2],
     /// The port for linked regions, if `listen.region` is set.
     pub region_port: Option<PortReadings>,
+    /// The port of the AWS endpoint, if there is one.
+    pub aws_port: Option<PortReadings>,
+    /// The port of the console, if there is one.
+    pub console_port: Option<PortReadings>,
+    /// The problem with the files of local customer-managed keys, if there is one.
+    pub local_keys: Observation<Option<String>>,
     /// `limits.connections`, summed over the API listeners.
     pub connections: u64,
     /// `raft.election_min_ms`.
@@ -151,6 +157,8 @@ pub struct DataDirReadings {
     pub access: Observation<FileAccess>,
     /// The holder of the directory lock.
     pub holder: LockHolder,
+    /// A file or folder inside that the directory's owner, and so the daemon, cannot read and write.
+    pub closed_to_owner: Option<PathBuf>,
 }
 
 /// Readings about the log target directory.

@@ -69,6 +69,7 @@ fn node() -> NodeReadings {
             state: DataDirState::Initialized { cluster: "0707".to_owned() },
             access: Ok(FileAccess { mode: 0o700, owner: 990, group: 1 }),
             holder: LockHolder::Process(4_242),
+            closed_to_owner: None,
         },
         log_folder: None,
         audit_disk: None,
@@ -116,6 +117,9 @@ fn node() -> NodeReadings {
             PortReadings { answer: Some(Ok(())), ..port("listen.admin", "127.0.0.1:6472") },
         ],
         region_port: None,
+        aws_port: None,
+        console_port: None,
+        local_keys: Ok(None),
         peers: PeerReadings {
             port: Some(port("listen.peer", "127.0.0.1:6473")),
             certificate: Ok(Ok(1)),
@@ -338,7 +342,7 @@ fn folder_key_and_port_problems_are_reported() {
         node.folder.holder = LockHolder::Unlocked;
         node.ports.iter_mut().for_each(|port| port.tried = BindResult::Free);
     };
-    let rows: [(Check, CheckStatus, &str, Change); 36] = [
+    let rows: [(Check, CheckStatus, &str, Change); 40] = [
         (Check::GrpcPort, Skipped, "lacks permission to check", |node| {
             node.folder.state = DataDirState::Inaccessible("no".to_owned())
         }),
@@ -393,6 +397,16 @@ fn folder_key_and_port_problems_are_reported() {
         (Check::RegionPort, Fail, "lacks permission to listen", |node| {
             node.region_port =
                 Some(PortReadings { key: "listen.region", tried: BindResult::Denied, ..node.ports[0].clone() })
+        }),
+        (Check::AwsPort, Fail, "lacks permission to listen", |node| {
+            node.aws_port = Some(PortReadings { tried: BindResult::Denied, ..node.ports[0].clone() })
+        }),
+        (Check::ConsolePort, Fail, "another process", |node| {
+            (node.folder.holder, node.console_port) = (LockHolder::Unlocked, Some(node.ports[0].clone()))
+        }),
+        (Check::LocalKeys, Fail, "this node lacks", |node| node.local_keys = Ok(Some("lacks".to_owned()))),
+        (Check::DataFolder, Fail, "cannot read and write `lock`", |node| {
+            node.folder.closed_to_owner = Some("lock".into())
         }),
         (Check::AdminPort, Warn, "starting", |node| {
             node.ports[1].answer = Some(Err("the node is starting".to_owned()))
@@ -551,6 +565,9 @@ fn mixed() -> DoctorReport {
 
 fn golden(name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden").join(name);
+    if std::env::var_os("BASCULE_BLESS").is_some() {
+        std::fs::write(&path, text).unwrap();
+    }
     let expected = std::fs::read_to_string(&path).unwrap_or_default();
     assert_eq!(text, expected, "`{}` is not what is said", path.display());
 }

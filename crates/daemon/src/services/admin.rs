@@ -69,6 +69,7 @@ fn router(admin: Admin) -> Router {
         .route("/metrics", get(metrics))
         .route("/revoked/{serial}", get(revoked))
         .route("/settings", get(settings))
+        .route("/files", get(files))
         .route(DISCOVERY_PATH, get(token_issuer::serve))
         .route(KEYS_PATH, get(token_issuer::serve))
         .layer(middleware::from_fn_with_state(admin.clone(), authenticate))
@@ -101,6 +102,7 @@ async fn count(
         "/readyz" | "/readyz/active" => "GetReadiness",
         "/metrics" => "GetMetrics",
         "/settings" => "GetClusterSettings",
+        "/files" => "GetFileProblem",
         DISCOVERY_PATH | KEYS_PATH => "GetRoleTokenKeys",
         path if path.starts_with("/revoked/") => "GetRevocationStatus",
         _ => "Unknown",
@@ -152,6 +154,14 @@ async fn settings(State(admin): State<Admin>) -> Response {
             .map(|(flag, _)| [flag, "\n"].concat())
             .collect::<String>()
             .into_response(),
+        None => (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response(),
+    }
+}
+
+/// Gives the problem with the node's keys and certificates, or nothing, for `basculed doctor`.
+async fn files(State(admin): State<Admin>) -> Response {
+    match admin.readiness.file_check() {
+        Some(result) => result.err().unwrap_or_default().into_response(),
         None => (StatusCode::SERVICE_UNAVAILABLE, "the node is starting\n").into_response(),
     }
 }
@@ -218,6 +228,7 @@ mod tests {
             ("/metrics", "200", "\nbascule_ready 0\n"),
             ("/archives", "503", "the node is starting\n"),
             ("/audit", "503", "the node is starting\n"),
+            ("/files", "503", "the node is starting\n"),
             ("/revoked/4a01", "503", "the node is starting\n"),
             ("/revoked/client", "400", "invalid serial number\n"),
             (KEYS_PATH, "503", "the node is not serving\n"),

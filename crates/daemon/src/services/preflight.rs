@@ -91,6 +91,16 @@ pub fn node_problems(settings: &Settings) -> Vec<String> {
     problems
 }
 
+/// Loads the root key, and the certificates and revocation lists that the operator provides.
+///
+/// # Errors
+/// Fails as a start would.
+pub fn keys_and_certificates(settings: &Settings) -> Result<(), Error> {
+    root_key(settings, data_dir::identity(&settings.node.data)?.cluster)?;
+    provided_certificate(settings)?;
+    listener_certificates::check(&settings.tls, &env().clock)
+}
+
 /// Whether a problem is about a secret that is missing only because systemd is not running the node.
 #[must_use]
 pub fn awaits_systemd(problem: &str) -> bool {

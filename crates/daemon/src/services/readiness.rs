@@ -50,6 +50,8 @@ struct ReadinessInputs {
     near_limits: Vec<NearLimit>,
     /// What the last check of the seal has found. It does not make the node unready.
     seal: Option<SealHealth>,
+    /// What the last check of the key and certificate files has found. It does not make the node unready.
+    file_check: Option<Result<(), String>>,
 }
 
 /// The readiness state, set by the daemon and read by the admin listener.
@@ -92,6 +94,7 @@ impl Readiness {
             hang: None,
             near_limits: Vec::new(),
             seal: None,
+            file_check: None,
         };
         *self.inner.lock().unwrap_or_else(PoisonError::into_inner) = (LifecyclePhase::Serving, Some(watched));
     }
@@ -126,6 +129,18 @@ impl Readiness {
     /// Returns the state of the seal, if the node has one.
     pub fn seal(&self) -> Option<SealHealth> {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.seal.clone()
+    }
+
+    /// Sets the result of the check of the node's files, which peers hear of together with the node's readiness.
+    pub fn set_file_check(&self, result: Result<(), String>) {
+        if let Some(watched) = &mut self.inner.lock().unwrap_or_else(PoisonError::into_inner).1 {
+            watched.file_check = Some(result);
+        }
+    }
+
+    /// Returns the result of the last check of the node's files, or `None` before the first.
+    pub fn file_check(&self) -> Option<Result<(), String>> {
+        self.inner.lock().unwrap_or_else(PoisonError::into_inner).1.as_ref()?.file_check.clone()
     }
 
     /// Marks the start of shutdown.

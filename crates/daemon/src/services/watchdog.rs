@@ -178,6 +178,7 @@ impl Watchdog {
             cannot_store,
             near_limits,
             seal,
+            file_problem: self.readiness.file_check().and_then(Result::err),
         });
     }
 }

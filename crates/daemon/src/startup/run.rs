@@ -42,7 +42,7 @@ use crate::services::admin_access::AdminAccess;
 use crate::services::bootstrap::{self, Bootstrap};
 use crate::services::readiness::{self, Readiness};
 use crate::services::wait_for_space::{self, WaitOutcome};
-use crate::services::{own_audit_logs, seal_watch, watchdog};
+use crate::services::{file_watch, own_audit_logs, seal_watch, watchdog};
 use crate::startup::api_listeners::ApiAddresses;
 use crate::startup::node::RunningNode;
 use crate::telemetry::metrics::{self, MetricsRegistry};
@@ -465,6 +465,7 @@ impl NodeRun<'_> {
             spawn: self.runtimes.tasks(),
         };
         let check_seal = seal_watch::start(node, &context.readiness, Arc::clone(&clock), &context.metrics.meter());
+        file_watch::start(&self.options.settings, &context.readiness, &context.metrics.meter(), &self.runtimes.tasks());
         crate::services::load::start(
             services,
             &context.readiness,

@@ -9,7 +9,8 @@ use super::verifier::SelfSigned;
 
 /// The most names of a certificate that a message lists.
 const NAMES_LIMIT_COUNT: usize = 3;
-const TRUST: &str = "to the connection with `--tls-ca-file`, or to the node's trusted CAs";
+/// Where the messages tell the user to add a CA.
+pub const TRUST: &str = "to the connection with `--tls-ca-file`, or to the node's trusted CAs";
 
 /// Returns the cause, if this is an error of TLS.
 #[must_use]

@@ -59,7 +59,9 @@ fn in_folder(path: &Path) -> Result<Vec<Listed>, Error> {
     let describe = |file: PathBuf| {
         let header = File::open(&file).map_err(HeaderError::Io).and_then(|mut from| BackupHeader::read(&mut from));
         let backup = match header {
-            Err(HeaderError::NotABackup) if file != path => return None,
+            Err(HeaderError::NotABackup) if file != path && file.extension().is_none_or(|it| it != "backup") => {
+                return None;
+            }
             Err(error) => Err(error.to_string()),
             Ok(_) if file.extension().is_some_and(|it| it == PARTIAL) => Err("it is incomplete".to_owned()),
             Ok((BackupHeader { backup, .. }, _)) => Ok(backup),

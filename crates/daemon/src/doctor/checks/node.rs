@@ -20,6 +20,10 @@ pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
     let owner = node.folder.access.as_ref().ok().map(|access| access.owner).filter(|_| made);
     let [grpc, admin] = &node.ports;
     let holder = Some(node.folder.holder).filter(|_| !matches!(node.folder.state, DataDirState::Inaccessible(_)));
+    let optional_port = |check, tried: &Option<_>, unset| match tried {
+        Some(tried) => port(check, tried, holder),
+        None => CheckResult::ok(check, unset),
+    };
     let mut all = vec![
         folder(&node.folder),
         log_folder(node.log_folder.as_ref(), owner),
@@ -27,10 +31,14 @@ pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
         root_key(&node.root_key),
         port(Check::GrpcPort, grpc, holder),
         port(Check::AdminPort, admin, holder),
-        match &node.region_port {
-            Some(tried) => port(Check::RegionPort, tried, holder),
-            None => CheckResult::ok(Check::RegionPort, "no listener for other regions: `listen.region` is not set"),
-        },
+        optional_port(
+            Check::RegionPort,
+            &node.region_port,
+            "no listener for other regions: `listen.region` is not set",
+        ),
+        optional_port(Check::AwsPort, &node.aws_port, "no AWS endpoint: `listen.aws` is not set"),
+        optional_port(Check::ConsolePort, &node.console_port, "no console: `listen.console` is not set"),
+        local_keys(&node.local_keys),
     ];
     all.extend(peers::all(&node.peers, holder, admin.answer == Some(Ok(()))));
     all
@@ -57,6 +65,11 @@ fn folder(folder: &DataDirReadings) -> CheckResult {
                 LockHolder::UnknownProcess => "a basculed process is using it".to_owned(),
             };
             let seen = format!("`{path}` belongs to cluster {cluster}; {user}");
+            if let Some(closed) = &folder.closed_to_owner {
+                let seen = format!("{seen}; its owner cannot read and write `{}`", closed.display());
+                let advice = format!("chown -R --reference={path} {path}, and chmod -R u+rwX {path}; no data is lost");
+                return CheckResult::fail(CHECK, seen, advice);
+            }
             match &folder.access {
                 Ok(access) if access.mode & OTHER_USERS != 0 => {
                     let seen = format!("{seen}; its mode is {:04o}", access.mode);
@@ -149,6 +162,15 @@ fn root_key(opened: &Observation<RootKeyMatch>) -> CheckResult {
             why,
             "fix this error, or restore the root key that belongs to this data: docs/troubleshooting.md#key-file",
         ),
+        Err(why) => CheckResult::skipped(CHECK, why),
+    }
+}
+
+fn local_keys(problem: &Observation<Option<String>>) -> CheckResult {
+    const CHECK: Check = Check::LocalKeys;
+    match problem {
+        Ok(None) => CheckResult::ok(CHECK, "no file of a local customer-managed key is missing"),
+        Ok(Some(problem)) => CheckResult::fail(CHECK, format!("this node {problem}"), "restore the file"),
         Err(why) => CheckResult::skipped(CHECK, why),
     }
 }

@@ -34,7 +34,22 @@ pub fn read(settings: &Settings) -> DataDirReadings {
         Ok(facts) => Ok(access(&facts)),
         Err(error) => Err(error.to_string()),
     };
-    DataDirReadings { state: state(settings, &path), holder: holder(&data_dir::lock_of(&path)), access, path }
+    let owner = access.as_ref().ok().map(|access| access.owner).filter(|owner| *owner != 0);
+    let closed_to_owner = owner.and_then(|owner| closed_to(owner, &path));
+    let holder = holder(&data_dir::lock_of(&path));
+    DataDirReadings { state: state(settings, &path), holder, closed_to_owner, access, path }
+}
+
+/// Finds what a command that ran as root has left behind. Another user's file counts as open if its group may write.
+fn closed_to(owner: u32, folder: &Path) -> Option<PathBuf> {
+    paths::entries(folder).filter(|path| !path.ends_with("lost+found")).find_map(|path| {
+        let facts = path.symlink_metadata().ok()?;
+        let needed = if facts.uid() == owner { 0o600 } else { 0o060 };
+        if facts.mode() & needed != needed {
+            return Some(path);
+        }
+        facts.is_dir().then(|| closed_to(owner, &path)).flatten()
+    })
 }
 
 fn access(facts: &Metadata) -> FileAccess {
@@ -180,6 +195,25 @@ mod tests {
         ] {
             let wanted = format!("{device}:{inode}");
             assert_eq!(find_lock(locks, |at| at == wanted), expected, "{wanted}");
+        }
+    }
+
+    #[test]
+    fn a_file_that_the_daemon_cannot_write_is_found_at_any_depth() {
+        let folder = tempfile::tempdir().unwrap();
+        let (inner, owner) = (folder.path().join("log"), folder.path().metadata().unwrap().uid());
+        let file = inner.join("segment");
+        fs::create_dir(&inner).unwrap();
+        fs::write(&file, "").unwrap();
+        for (folder_mode, file_mode, owner, expected) in [
+            (0o700, 0o600, owner, None),
+            (0o700, 0o400, owner, Some(&file)),
+            (0o700, 0o660, owner + 1, Some(&inner)),
+            (0o770, 0o660, owner + 1, None),
+        ] {
+            fs::set_permissions(&inner, fs::Permissions::from_mode(folder_mode)).unwrap();
+            fs::set_permissions(&file, fs::Permissions::from_mode(file_mode)).unwrap();
+            assert_eq!(closed_to(owner, folder.path()).as_ref(), expected, "{folder_mode:o} {file_mode:o}");
         }
     }
 

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use bascule_backups::names::PARTS_FOLDER;
 use bascule_keyring::node_keys;
 
 use crate::config::Settings;
@@ -34,6 +35,7 @@ pub fn all(settings: &Settings) -> Vec<(PathBuf, Content)> {
         let is_key = name.contains(".key") || name.ends_with(".partial") || name.starts_with(NEW_ROOT_KEY);
         paths.push((path, if is_key { Content::Secret } else { Content::Other }));
     }
+    paths.extend(settings.backup.folder().map(|folder| (folder.join(PARTS_FOLDER), Content::Other)));
     // The mode of the data folder does not protect a part that was moved elsewhere.
     let moved = entries(&settings.node.data).filter(|path| path.is_symlink());
     let logs = settings.delivery.log_folder.iter().flat_map(|folder| entries(folder));

@@ -34,6 +34,9 @@ pub fn read(
             );
         }
     }
+    if folder.closed_to_owner.is_some() {
+        return Err("the data_folder check failed".to_owned());
+    }
     if *root_key != Ok(RootKeyMatch::Yes) {
         return Err("the keys to decrypt the data are unavailable".to_owned());
     }

@@ -4,7 +4,8 @@
 //! Out: backups at the location; that state.
 //! Never: a backup that counts as verified before it was read back, or one without a majority.
 
-mod old_root_keys;
+mod old_keys;
+mod replacement;
 mod run;
 pub mod state;
 
@@ -24,6 +25,7 @@ use crate::process::error::Error;
 use crate::process::runtimes::Runtimes;
 use crate::process::service_handle::ServiceHandle;
 use crate::services::backup_location;
+use replacement::Replacement;
 use run::Run;
 use state::ScheduleState;
 
@@ -52,12 +54,17 @@ pub fn start(settings: &Settings, service: &BackupService, runtimes: &Runtimes) 
 
 async fn follow_timetable(service: &BackupService, state: &ScheduleState, store: &Store) {
     let (groups, mut unlisted, mut last_term) = (&service.groups, Unlisted::default(), 0);
+    let mut replacement = Replacement::default();
     loop {
         tokio::time::sleep(POLL).await;
-        let Some(term) = groups.control_term().filter(|_| state.is_due()) else { continue };
+        let Some(term) = groups.control_term() else { continue };
+        if !state.is_due(replacement.unfit) {
+            Box::pin(replacement.look(state, store, service.env.clock.boot())).await;
+            continue;
+        }
         let started = service.env.clock.wall();
         // The view of a new leader may lack the last backup of the one before.
-        if !state.catch_up(&*service.leaders).await || !state.is_due() {
+        if !state.catch_up(&*service.leaders).await || !state.is_due(replacement.unfit) {
             continue;
         }
         let deposed = async {

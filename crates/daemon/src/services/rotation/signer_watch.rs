@@ -71,7 +71,8 @@ impl SignerWatch {
         Some(match self.last() {
             Checked::NotYet => return None,
             Checked::Fails(why) => format!(
-                "cannot sign, so it issues and renews no certificates or role tokens: {why} (docs/security/signer.md)"
+                "cannot sign with {why}. The certificates or role tokens of that key are not issued or renewed \
+                 (docs/security/signer.md)"
             ),
             _ if is_elsewhere && !state.signer.is_empty() && state.step().is_none() => format!(
                 "has a CA whose key is not at the signer `{}`, as after a restore or recovery: run `bascule cluster \
@@ -128,7 +129,7 @@ fn external_keys(files: &RotatedFiles, view: &View) -> Vec<ExternalKey> {
 async fn check(signers: &dyn Signers, keys: &[ExternalKey]) -> Checked {
     for key in keys {
         if let Err(error) = signers.sign(key, PROBE).await {
-            return Checked::Fails(error.to_string());
+            return Checked::Fails(format!("the key `{}`: {error}", key.identifier));
         }
     }
     if keys.is_empty() { Checked::NoSigner } else { Checked::Signs }

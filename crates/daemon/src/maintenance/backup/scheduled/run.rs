@@ -24,6 +24,7 @@ use bascule_statemachine::key::Key;
 
 use crate::maintenance::backup::create::{BackupService, Capture};
 use crate::maintenance::backup::file::{BackupReader, BackupWriter, Content};
+use crate::maintenance::backup::scheduled::old_keys::given_up_keys;
 use crate::maintenance::backup::scheduled::state::{PROGRESS_INTERVAL_MS, ScheduleState};
 
 /// The longest failure that is stored.
@@ -69,6 +70,7 @@ impl Run<'_> {
         }
         // Read before the snapshot, which then has no older data keys. A rotation in between changes the header's key.
         let sole_key = self.state.view().and_then(|view| self.state.sole_root_key(&view));
+        let given_up_keys = self.state.view().map(|view| given_up_keys(&view)).unwrap_or_default();
         let captured = self.service.capture(level, BTreeSet::new()).await;
         let (mut capture, writer, header) = captured.map_err(|refusal| refusal.message)?;
         let (began, root_key) = (capture.began, wrapping_key(&header));
@@ -105,6 +107,7 @@ impl Run<'_> {
         self.record(|old| BackupRecord {
             findings: Some(findings.clone()),
             sole_root_key: sole_root_key(old),
+            given_up_keys,
             ..record
         })
         .await?;

@@ -16,6 +16,7 @@ use bascule_keyring::root_keys::RootKeys;
 use bascule_model::ambient::Clock;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
+use bascule_model::uid::Uid;
 use bascule_statemachine::codec;
 use bascule_statemachine::codec::control::{Command, Kind, PutResource};
 use bascule_statemachine::control::reply::Outcome;
@@ -27,6 +28,7 @@ use bascule_view::View;
 use bascule_view::store::ViewStore;
 
 use crate::config::Settings;
+use crate::maintenance::backup::scheduled::old_keys::keys_given_up_since;
 use crate::services::bootstrap::Bootstrap;
 
 /// How often a running backup stores its progress. An older report is from one that broke off.
@@ -41,7 +43,7 @@ pub struct ScheduleState {
     pub(super) store: OnceLock<Arc<Store>>,
     pub(super) root: Arc<RootKeys>,
     pub(super) cluster: ClusterId,
-    timetable: Timetable,
+    pub(super) timetable: Timetable,
     index_key: Arc<IndexKey>,
     recovery_key_id: Option<String>,
     views: Weak<ViewStore>,
@@ -122,6 +124,12 @@ impl ScheduleState {
             return "this node's recovery key does not open it. Give all nodes the same `keys.recovery_public_key`"
                 .to_owned();
         }
+        let is_destroyed = |uid: &Uid| view.keys.get(*uid).is_none_or(|key| key.spec.state().is_final());
+        if record.failure.is_empty() && keys_given_up_since(view, record).iter().any(is_destroyed) {
+            return "it may need a customer-managed key that was rewrapped and destroyed since. Until the next one, \
+                    keep a backup from `bascule backup create`"
+                .to_owned();
+        }
         record.failure.clone()
     }
 
@@ -141,13 +149,21 @@ impl ScheduleState {
         self.view().and_then(|view| self.record(&view).findings).unwrap_or_default()
     }
 
-    pub(super) fn is_due(&self) -> bool {
+    /// Returns when the last backup began, if a customer-managed key has been given up since.
+    pub(super) fn before_customer_rewrap(&self) -> Option<Millis> {
+        let view = self.view()?;
+        let record = self.record(&view);
+        time(record.verified_ms).filter(|_| !keys_given_up_since(&view, &record).is_empty())
+    }
+
+    /// `unfit` is when a backup began that must be replaced.
+    pub(super) fn is_due(&self, unfit: Option<Millis>) -> bool {
         self.view().filter(|view| view.has(Feature::ScheduledBackups)).is_some_and(|view| {
             let record = self.record(&view);
             // A restart may have corrected the cause, so an earlier failure does not delay the next attempt.
             let failed = time(record.failed_ms).filter(|failed| *failed >= self.started);
             let is_outdated = self.lacks_recovery_key(&record) || self.is_before_rewrap(&view, &record);
-            let verified = time(record.verified_ms).filter(|_| !is_outdated);
+            let verified = time(record.verified_ms).filter(|began| !is_outdated && Some(*began) != unfit);
             self.timetable.is_due(verified, failed, self.clock.wall())
         })
     }

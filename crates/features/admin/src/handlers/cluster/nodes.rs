@@ -126,7 +126,10 @@ impl Handlers {
         let gaps = KnownGaps::collect(&view, &*self.services.nodes);
         described.incomplete_archives = gaps.incomplete_archives(&view);
         described.unchecked_archive_node_ids = gaps.unchecked.iter().map(|node| node.0).collect();
-        described.accepts_old_keys = self.services.key_status.summary().accepts_old_keys().then_some(true);
+        let keys = self.services.key_status.summary();
+        described.accepts_old_keys = keys.accepts_old_keys().then_some(true);
+        described.exposed_certificates =
+            crate::handlers::issued::exposed_keys(&view, &keys).map(|it| it.exposed_certificates).unwrap_or_default();
         described.backups = self.services.backups.scheduled();
         described.time_ahead_seconds = self.time_ahead_ms() / 1_000;
         described.down_links = self.down_links(&view).await;

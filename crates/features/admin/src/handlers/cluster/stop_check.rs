@@ -9,7 +9,7 @@ use bascule_ingress::errors;
 use bascule_ingress::stack::Validated;
 use bascule_model::fault::{Fault, Kind as Noun};
 use bascule_model::uid::NodeId;
-use bascule_ports::cluster::{NodeStatus, Status};
+use bascule_ports::cluster::{NodeReadiness, NodeStatus, Status};
 use bascule_statemachine::codec::control::NodeState;
 use bascule_statemachine::control::topology::ClusterNode;
 
@@ -90,12 +90,16 @@ fn decide(mut status: Status, members: &[&ClusterNode], node: NodeId, silent_lim
             advice.insert(replica.node, doubt.clone());
         }
     }
-    let obstacles: Vec<String> = status.stop_blockers(node).iter().map(ToString::to_string).collect();
-    CanStopNodeResponse {
-        can_stop: obstacles.is_empty(),
-        obstacles,
-        summary: stop_summary::lines(&status, node, &advice),
+    let mut obstacles: Vec<String> = status.stop_blockers(node).iter().map(ToString::to_string).collect();
+    let mut summary = stop_summary::lines(&status, node, &advice);
+    let running = status.nodes.iter().find(|(id, seen)| *id == node && seen.reachable);
+    if running.is_some_and(|(_, seen)| seen.readiness.as_ref().is_some_and(NodeReadiness::cannot_restart)) {
+        let line =
+            format!("node {} could not start again. Correct the cause that `bascule cluster status` shows", node.0);
+        obstacles.push(line.clone());
+        summary.push(line);
     }
+    CanStopNodeResponse { can_stop: obstacles.is_empty(), obstacles, summary }
 }
 
 fn failure(NodeId(id): NodeId, seen: &NodeStatus, silent_limit_ms: u64) -> Option<String> {
@@ -123,12 +127,13 @@ fn planned_stop(other: &ClusterNode, asked: &ClusterNode) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use bascule_model::uid::GroupId;
-    use bascule_ports::cluster::{GroupStatus, NodeReadiness, Replica, Upgrade};
+    use bascule_ports::cluster::{CANNOT_START, GroupStatus, Replica, SealHealth, Upgrade};
     use bascule_statemachine::codec::control::rows::NodeRow;
 
     use super::*;
 
     /// Asks about node 2. Each node is active, leaving, silent, not ready, or drained at the index of its digit.
+    /// Or it cannot unseal, has a bad file, or lacks a customer-managed key.
     fn ask(nodes: &str) -> CanStopNodeResponse {
         let (mut members, mut seen, mut replicas) = (Vec::new(), Vec::new(), Vec::new());
         for (id, letter) in (1..).zip(nodes.chars()) {
@@ -140,7 +145,10 @@ mod tests {
             let changed_at = letter.to_digit(10).unwrap_or_default().into();
             members.push(ClusterNode::from_row(NodeRow { id, state: state.into(), changed_at, ..NodeRow::default() }));
             let not_ready_reason = (letter == 'n').then(|| "its view is stale".to_owned());
-            let readiness = Some(NodeReadiness { not_ready_reason, ..NodeReadiness::default() });
+            let seal = (letter == 'u').then(|| SealHealth { unseal_error: "why".to_owned(), ..SealHealth::default() });
+            let file_problem =
+                "fk".contains(letter).then(|| if letter == 'f' { CANNOT_START } else { "lacks" }.to_owned());
+            let readiness = Some(NodeReadiness { not_ready_reason, seal, file_problem, ..NodeReadiness::default() });
             let (node, silent_ms) = (NodeId(id), Some(if letter == 's' { 101 } else { 100 }));
             seen.push((node, NodeStatus { reachable: true, silent_ms, readiness, ..NodeStatus::default() }));
             replicas.push(Replica { node, votes: true, lag_entries: Some(0), caught_up: true, stalled: false });
@@ -161,6 +169,9 @@ mod tests {
             ("a1l", "until node 3 is removed"),
             ("a1s", "node 3 to run"),
             ("a1n", "not ready: its view is stale"),
+            ("aua", "could not start again"),
+            ("afa", "could not start again"),
+            ("ukf", ""),
             ("a21aa", ""),
             ("a312a", "cluster resume 4"),
             ("a21sa", "node 4 to run"),

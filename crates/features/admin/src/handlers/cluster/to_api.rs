@@ -1,9 +1,9 @@
 //! Converts nodes, groups and plans to API messages.
 
 use bascule_api::admin::v1::{
-    CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, Group, GroupAssignment, GroupReplica,
-    NearLimit, Node, NodeDisk, NodeSeal, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction, PlanStep,
-    Upgrade,
+    CertificateOwner, DescribeClusterResponse, DiskStage, EndingCertificate, FileProblem, Group, GroupAssignment,
+    GroupReplica, NearLimit, Node, NodeDisk, NodeSeal, NodeSight, NodeState as Shown, NodeStorage, Plan, PlanAction,
+    PlanStep, Upgrade,
 };
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -78,6 +78,7 @@ pub(super) fn cluster(
         signer_problems: super::rotation::signer_problems(view),
         accepts_old_keys: None,
         key_retirement_time: crate::handlers::issued::deadline(view).map(timestamp),
+        exposed_certificates: Vec::new(),
         backups: None,
         local_key_count: view.keys.local_count() as u64,
         down_links: Vec::new(),
@@ -85,12 +86,17 @@ pub(super) fn cluster(
         growth: super::growth::describe(view),
         near_limits: status.nodes.iter().flat_map(|(id, seen)| near_limits(*id, seen)).collect(),
         seals: status.nodes.iter().filter_map(|(id, seen)| seal(*id, seen)).collect(),
+        file_problems: status.nodes.iter().filter_map(|(id, seen)| file_problem(*id, seen)).collect(),
     })
 }
 
 fn seal(node: NodeId, seen: &NodeStatus) -> Option<NodeSeal> {
     let port::SealHealth { checked, unseal_error, rewrap_error } = seen.readiness.as_ref()?.seal.clone()?;
     Some(NodeSeal { node_id: node.0, check_time: checked.map(timestamp), unseal_error, rewrap_error })
+}
+
+fn file_problem(node: NodeId, seen: &NodeStatus) -> Option<FileProblem> {
+    Some(FileProblem { node_id: node.0, problem: seen.readiness.as_ref()?.file_problem.clone()? })
 }
 
 fn near_limits(node: NodeId, seen: &NodeStatus) -> impl Iterator<Item = NearLimit> {

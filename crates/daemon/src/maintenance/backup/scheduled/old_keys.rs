@@ -1,4 +1,4 @@
-//! Finds the scheduled backups that need an earlier root key, before that key is destroyed.
+//! Finds the scheduled backups that need an earlier root key or customer-managed key, before that key is destroyed.
 //!
 //! The header of a backup does not tell: after a rotation it names the new key, while the old one still wraps the data
 //! keys in it. So the state of the backups remembers the first one that needed only the new key.
@@ -10,6 +10,7 @@ use tokio::time::timeout;
 use bascule_backups::names::Series;
 use bascule_backups::record::BackupRecord;
 use bascule_ingress::ports::backups::AffectedBackups;
+use bascule_model::uid::Uid;
 use bascule_routing::keys::root_rewrap;
 use bascule_statemachine::level::Feature;
 use bascule_view::View;
@@ -19,6 +20,20 @@ use super::state::ScheduleState;
 /// A location that is down must not make the call time out.
 const LISTING_LIMIT: Duration = Duration::from_secs(5);
 const LISTED_LIMIT_BACKUPS: usize = 1_000;
+
+/// Keeps the stored state small.
+const GIVEN_UP_LIMIT_KEYS: usize = 1_000;
+
+/// Returns the newest customer-managed keys that a backup which begins now does not need.
+pub(super) fn given_up_keys(view: &View) -> Vec<u64> {
+    view.keys.given_up().into_iter().rev().take(GIVEN_UP_LIMIT_KEYS).map(|uid| uid.0).collect()
+}
+
+/// Returns the customer-managed keys that the last backup may need, and that the next one would not.
+pub(super) fn keys_given_up_since(view: &View, record: &BackupRecord) -> Vec<Uid> {
+    let since = given_up_keys(view).into_iter().filter(|uid| !record.given_up_keys.contains(uid));
+    since.filter(|_| record.verified_ms > 0).map(Uid).collect()
+}
 
 impl ScheduleState {
     /// Returns the id of the active root key, if that alone opens a backup which begins now.
