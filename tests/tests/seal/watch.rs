@@ -45,6 +45,41 @@ async fn a_changed_secret_or_a_damaged_file_is_reported_until_it_is_restored() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_check_of_files_follows_a_reload() -> Outcome {
+    let node = Node::new()?;
+    // Without a seal, so that its own key can stand in for one that an operator provides.
+    start(&node, "")?.end()?;
+    let config = fs::read_to_string(node.at("node.toml"))?;
+    let use_copy = |name: &str| {
+        for ending in ["pem", "key"] {
+            fs::copy(node.at(&format!("node/pki/server.{ending}")), node.at(&format!("{name}.{ending}")))?;
+        }
+        let tls = format!("[tls]\ncertificate = '{name}.pem'\nkey = '{name}.key'");
+        fs::write(node.at("node.toml"), config.replace("[tls]", &tls))
+    };
+    use_copy("first")?;
+    let daemon = node.start()?;
+    let await_problem = async |is_expected: bool| {
+        daemon.reload()?;
+        let is_shown = async || {
+            let wrong = cli(&daemon, "cluster status")?["Wrong"].to_string();
+            Ok(if is_expected { wrong.contains("second.pem") } else { !wrong.contains(".pem") }.then_some(()))
+        };
+        until(&format!("the status has a problem: {is_expected}"), WAIT_TIMEOUT, is_shown).await
+    };
+    // The reload refuses the new path, but the next start would use it.
+    use_copy("second")?;
+    fs::remove_file(node.at("second.pem"))?;
+    await_problem(true).await?;
+
+    use_copy("second")?;
+    fs::remove_file(node.at("first.pem"))?;
+    await_problem(false).await?;
+    ensure!(fs::read_to_string(daemon.log_path())?.matches("could not start again").count() == 1);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn old_versions_in_vault_can_be_retired_and_a_lost_login_is_reported() -> Outcome {
     let Some(peer) = Peer::start(Kind::Vault, "seal::watch").await? else { return Ok(()) };
     let (secret, mut node) = (peer.use_approle().await?, Node::new()?);

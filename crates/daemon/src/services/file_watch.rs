@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
+use tokio::time::timeout;
+use tracing::subscriber::{NoSubscriber, with_default};
 
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_ports::cluster::CANNOT_START;
@@ -14,48 +16,75 @@ use bascule_providers::folder::key_file;
 use bascule_view::View;
 
 use crate::config::Settings;
+use crate::config::sandbox::SandboxMode;
+use crate::config::tls::TlsConfig;
 use crate::limits::{FILE_CHECK_CONFIRM_MS, FILE_CHECK_INTERVAL_MS};
 use crate::services::preflight;
 use crate::services::readiness::Readiness;
 
 const HELP: &str = "docs/troubleshooting.md#files-unusable";
 
+/// Holds the settings whose files are checked.
+pub struct FileWatch(watch::Sender<Settings>);
+
+impl FileWatch {
+    /// Starts a check at once. `next` is what the reload has read, if that was valid, and so what a start would use.
+    pub fn after_reload(&self, running: &Settings, next: Option<Settings>) {
+        self.0.send_modify(|checked| match next {
+            // This sandbox may hide new paths until the restart, so only files that the node has loaded count.
+            Some(_) if running.sandbox.mode == SandboxMode::Strict => {
+                let TlsConfig { aws, console, admin, .. } = checked.tls.clone();
+                checked.tls = TlsConfig { aws, console, admin, ..running.tls.clone() };
+            }
+            Some(next) => *checked = next,
+            None => {}
+        });
+    }
+}
+
 /// Starts the checks, which end with the node's services.
-pub fn start(settings: &Settings, readiness: &Arc<Readiness>, meter: &Meter, spawn: &Arc<dyn Spawn>) {
+pub fn start(settings: &Settings, readiness: &Arc<Readiness>, meter: &Meter, spawn: &Arc<dyn Spawn>) -> FileWatch {
     let unusable = meter
         .u64_gauge("bascule_files_unusable")
         .with_description(
             "1 if a key, certificate or revocation list that the node needs is missing or invalid on disk.",
         )
         .build();
-    let (settings, readiness, blocking) = (Arc::new(settings.clone()), Arc::clone(readiness), Arc::clone(spawn));
+    let (reloaded, mut current) = watch::channel(settings.clone());
+    let (readiness, blocking) = (Arc::clone(readiness), Arc::clone(spawn));
     let checking = async move {
-        let (mut last, mut reported) = (None, None);
+        let (mut last, mut reported) = (None, false);
         while let Some(view) = readiness.view() {
-            let (settings, (done, result)) = (Arc::clone(&settings), oneshot::channel());
+            let (settings, (done, result)) = (current.borrow_and_update().clone(), oneshot::channel());
             blocking.block(TaskKind::Maintenance, Box::new(move || drop(done.send(find_problem(&settings, &view)))));
             let Ok(found) = result.await else { return };
             // Files are replaced one by one, and a new key takes a moment to reach every node.
             let is_unconfirmed = found.is_some() && last.is_none();
             if !is_unconfirmed {
-                if let Some(problem) = found.as_ref().filter(|_| found != reported) {
+                // Some texts have the current time, so a changed one is no new problem.
+                if let Some(problem) = found.as_ref().filter(|_| !reported) {
                     tracing::error!("this node {problem}");
                 }
                 unusable.record(u64::from(found.is_some()), &[]);
                 readiness.set_file_check(found.clone().map_or(Ok(()), Err));
-                reported.clone_from(&found);
+                reported = found.is_some();
             }
             let pause_ms = if found.is_some() { FILE_CHECK_CONFIRM_MS } else { FILE_CHECK_INTERVAL_MS };
             last = found;
-            tokio::time::sleep(Duration::from_millis(pause_ms)).await;
+            if let Ok(Err(_stopped)) = timeout(Duration::from_millis(pause_ms), current.changed()).await {
+                return;
+            }
         }
     };
     spawn.spawn(TaskKind::Maintenance, Box::pin(checking));
+    FileWatch(reloaded)
 }
 
 /// The text continues "this node".
 fn find_problem(settings: &Settings, view: &View) -> Option<String> {
-    let Err(error) = preflight::keys_and_certificates(settings) else { return missing_keys(settings, view) };
+    // The start has already logged the warnings about these files.
+    let loaded = with_default(NoSubscriber::new(), || preflight::keys_and_certificates(settings));
+    let Err(error) = loaded else { return missing_keys(settings, view) };
     Some(format!("{CANNOT_START}: {}. Do not restart it until this is corrected ({HELP})", error.chain()))
 }
 

@@ -262,6 +262,12 @@ struct StartedNode {
     _scrub: Scrub,
 }
 
+/// Triggers the checks that the node could start again.
+struct RestartChecks {
+    seal: Arc<Notify>,
+    files: file_watch::FileWatch,
+}
+
 impl NodeRun<'_> {
     async fn run(mut self, (env, levels): (Env, LogLevelHandle), state: &mut RunState) -> Result<&'static str, Error> {
         let mut signals = Signals::catch()?;
@@ -298,14 +304,14 @@ impl NodeRun<'_> {
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
-        let check_seal = self.watch_readiness(&context, &started);
+        let checks = self.watch_readiness(&context, &started);
         if let Some(bound) = self.options.bound.take() {
             bound(&addresses, started.running_node.api.console_links.as_deref())?;
         }
         self.print_ready(&addresses);
         context.notify.ready();
         let ended = tokio::select! {
-            ended = self.serve(&mut signals, &context, &started, &check_seal) => ended,
+            ended = self.serve(&mut signals, &context, &started, &checks) => ended,
             // Stop on corruption: readers would otherwise retry forever, and peers can take over.
             what = databases::wait_for_corruption(state.databases.as_ref()) => ShutdownReason::Damaged(what),
         };
@@ -454,8 +460,8 @@ impl NodeRun<'_> {
             .await
     }
 
-    /// Ends the startup phase of readiness, and starts the watchdog. Returns what triggers a check of the seal.
-    fn watch_readiness(&self, context: &ProcessContext, started: &StartedNode) -> Arc<Notify> {
+    /// Ends the startup phase of readiness, and starts the watchdog.
+    fn watch_readiness(&self, context: &ProcessContext, started: &StartedNode) -> RestartChecks {
         let (services, clock) = (started.running_node.services(), Arc::clone(&context.env.clock));
         context.readiness.serving(services, Arc::clone(&clock));
         let node = SealedNode {
@@ -464,8 +470,9 @@ impl NodeRun<'_> {
             key_folder: started.bootstrap.key_providers.folder(),
             spawn: self.runtimes.tasks(),
         };
-        let check_seal = seal_watch::start(node, &context.readiness, Arc::clone(&clock), &context.metrics.meter());
-        file_watch::start(&self.options.settings, &context.readiness, &context.metrics.meter(), &self.runtimes.tasks());
+        let seal = seal_watch::start(node, &context.readiness, Arc::clone(&clock), &context.metrics.meter());
+        let settings = &self.options.settings;
+        let files = file_watch::start(settings, &context.readiness, &context.metrics.meter(), &self.runtimes.tasks());
         crate::services::load::start(
             services,
             &context.readiness,
@@ -475,7 +482,7 @@ impl NodeRun<'_> {
         );
         let folders = (&self.options.settings, &self.options.folder);
         watchdog::start(folders, services, &context.readiness, &context.metrics.meter(), &*self.runtimes.tasks());
-        check_seal
+        RestartChecks { seal, files }
     }
 
     /// Starts the scrub, and the task that acts on its findings.
@@ -523,7 +530,7 @@ impl NodeRun<'_> {
         signals: &mut Signals,
         context: &ProcessContext,
         started: &StartedNode,
-        check_seal: &Notify,
+        checks: &RestartChecks,
     ) -> ShutdownReason {
         loop {
             tokio::select! {
@@ -533,8 +540,9 @@ impl NodeRun<'_> {
                         return ShutdownReason::Signal(name);
                     }
                     SignalAction::Reload => {
-                        self.reload(context, started);
-                        check_seal.notify_one();
+                        let next = self.reload(context, started);
+                        checks.seal.notify_one();
+                        checks.files.after_reload(&self.options.settings, next);
                     }
                 },
                 ended = self.runtimes.monitor.first() => {
@@ -545,11 +553,12 @@ impl NodeRun<'_> {
         }
     }
 
-    /// Reloads the log level and certificates. On an error, the previous values stay in use.
-    fn reload(&mut self, context: &ProcessContext, started: &StartedNode) {
+    /// Reloads the log level and certificates. On an error, the previous values stay in use. Returns the settings
+    /// that it has read, if they are valid.
+    fn reload(&mut self, context: &ProcessContext, started: &StartedNode) -> Option<Settings> {
         context.notify.reloading(System.monotonic_us());
         let tls = &started.bootstrap.tls;
-        let certificates = match config::read(&self.options.sources) {
+        let (certificates, next) = match config::read(&self.options.sources) {
             Ok(mut next) => {
                 next.tls.seal = self.options.settings.seal().clone();
                 next.tls.signers = self.options.settings.tls.signers.clone();
@@ -569,13 +578,13 @@ impl NodeRun<'_> {
                         "changes in these configuration sections take effect only after a restart"
                     );
                 }
-                replaced
+                (replaced, Some(next))
             }
             Err(refused) => {
                 for problem in &refused.0 {
                     tracing::error!(%problem, "the new configuration is invalid; keeping the previous one");
                 }
-                tls.reload()
+                (tls.reload(), None)
             }
         };
         match certificates {
@@ -595,6 +604,7 @@ impl NodeRun<'_> {
         }
         started.bootstrap.must_reopen_logs.store(true, Ordering::Relaxed);
         context.notify.ready();
+        next
     }
 }
 

@@ -111,6 +111,12 @@ impl Handlers {
                 messages = self.receive_now(&permit, &self.services.view_store.current(), &asked).await?;
             }
         }
+        // Only now, so that a long poll still gets the messages under other keys as they arrive.
+        if messages.is_empty()
+            && let Some(failure) = self.state.key_failures.recent(uid, self.services.clock.boot())
+        {
+            return Err(failure);
+        }
         Ok(ReceiveMessageResponse { messages })
     }
 
@@ -159,7 +165,6 @@ impl Handlers {
             self.state.key_failures.add(queue, failure, self.services.clock.boot());
         }
         if messages.is_empty() {
-            let failure = failure.or_else(|| self.state.key_failures.recent(queue, self.services.clock.boot()));
             failure.map_or_else(|| self.check_reach(queue), Err)?;
         }
         Ok(messages)

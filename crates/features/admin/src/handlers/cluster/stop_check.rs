@@ -94,8 +94,11 @@ fn decide(mut status: Status, members: &[&ClusterNode], node: NodeId, silent_lim
     let mut summary = stop_summary::lines(&status, node, &advice);
     let running = status.nodes.iter().find(|(id, seen)| *id == node && seen.reachable);
     if running.is_some_and(|(_, seen)| seen.readiness.as_ref().is_some_and(NodeReadiness::cannot_restart)) {
-        let line =
-            format!("node {} could not start again. Correct the cause that `bascule cluster status` shows", node.0);
+        let line = format!(
+            "node {} could not start again. Correct the cause that `bascule cluster status` shows. If the \
+             correction needs a restart, stop the node once this is the only obstacle",
+            node.0
+        );
         obstacles.push(line.clone());
         summary.push(line);
     }
