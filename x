@@ -38,7 +38,7 @@ help() {
 ./x test --long      on optimized programs, with full loads, more power cuts (as root), real brokers, Chromium, all clients and a release
 ./x aws [ARGS]       run only the boto3 and AWS CLI tests; ARGS go to pytest; --update-docs writes the page on compatibility
 ./x aws-sdk [go] [java] [js] [rust]
-                     check these AWS SDKs against a dev node; they need Go 1.26, JDK 17 with Maven, and Node.js 20
+                     check these AWS SDKs against a dev node; they need Go 1.27, JDK 25 with Maven 3.10, and Node.js 26
 ./x clients [LANG...]
                      build the client packages and run their conformance suite; LANG: python, go, java, typescript or rust
 ./x released-client  run the Rust client examples of all releases against the current daemon
@@ -176,6 +176,12 @@ locked() {
 }
 
 setup() {
+    build_tools
+    python_on_path
+}
+
+# All that the programs need to be built.
+build_tools() {
     say "checking build requirements"
     # A shell that was open when rustup was installed does not have its folder on the PATH.
     command -v cargo >/dev/null 2>&1 || PATH="$PATH:${CARGO_HOME:-$HOME/.cargo}/bin"
@@ -186,6 +192,17 @@ setup() {
     packages
     # The first call lets rustup fetch the toolchain that rust-toolchain.toml names.
     locked setup rustc -V >/dev/null
+}
+
+# Makes python3 the version in .python-version. Debian 12 has an older one.
+python_on_path() {
+    python=$(cat .python-version)
+    case "$(python3 -V 2>/dev/null)" in "Python $python".*) return 0 ;; esac
+    locked python scripts/install-python "$python" "$cache/python-$python" || {
+        say "cannot download Python $python. Install it as python3 on the PATH, or allow access to PyPI and conda-forge"
+        exit 1
+    }
+    export PATH="$cache/python-$python/path:$PATH"
 }
 
 packages() {
@@ -254,7 +271,7 @@ create_venv() {
     say "installing boto3, the AWS CLI, moto, ruff and mypy into $venv"
     python3 -m venv --clear "$venv" &&
         "$venv/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: -r tests/aws/requirements.txt || {
-        say "cannot install tests/aws/requirements.txt. It needs Python 3.11 or later and access to PyPI"
+        say "cannot install tests/aws/requirements.txt. It needs access to PyPI"
         exit 1
     }
     : >"$venv/complete"
@@ -325,8 +342,8 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources scripts/build-dist scripts/sizes deploy/deb/* deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* \
-        tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build examples/shop/run
+    shellcheck --external-sources scripts/build-dist scripts/install-python scripts/sizes deploy/deb/* deploy/release/build deploy/release/version \
+        deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build examples/shop/run
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
     deploy/release/version >/dev/null
@@ -663,7 +680,7 @@ browser_tools() {
 
 # Builds the tests, then lets tests/runner run and count them.
 tests() {
-    case " $* " in *" -h "* | *" --help "*) exec python3 -B tests/runner --help ;; esac
+    case " $* " in *" -h "* | *" --help "*) python_on_path && exec python3 -B tests/runner --help ;; esac
     # The runner checks the arguments before anything is built, and prints the packages that they select.
     setup
     crates=$(python3 -B tests/runner --packages "$@")
@@ -808,7 +825,7 @@ setup)
     say "all build requirements are installed; plain cargo and editors now use $CARGO_TARGET_DIR"
     ;;
 install)
-    setup
+    build_tools
     build_env
     install_programs "$@"
     ;;
@@ -816,6 +833,7 @@ sizes)
     exec scripts/sizes
     ;;
 sample)
+    python_on_path
     exec python3 tests/sample_texts.py "$@"
     ;;
 cargo)
@@ -865,7 +883,7 @@ fix)
     ruff check --fix
     ;;
 demo)
-    setup
+    build_tools
     build_env
     make_run_folder
     exclusive programs
@@ -925,7 +943,7 @@ campaign)
     campaign "$@"
     ;;
 dist)
-    setup
+    build_tools
     build_env
     exec scripts/build-dist
     ;;

@@ -23,8 +23,8 @@ make_work_folder() {
 
 # Sets `venv` to a virtual environment that has requirements.txt.
 python_tools() {
-    python3 -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 11))' 2>/dev/null ||
-        skip "Python 3.11 or later is needed, with its venv module"
+    python3 -c 'import sys, ensurepip; sys.exit(sys.version_info < (3, 15))' 2>/dev/null ||
+        skip "Python 3.15 or later is needed, with its venv module"
     venv="$cache/clients-tools-$( { python3 -V; cat "$clients/requirements.txt"; } | sha256sum | cut -c 1-16)"
     mkdir -p "$cache"
     {

@@ -49,9 +49,9 @@ class Producer:
                 if result["ErrorCode"] != "InternalFailure":
                     raise ValueError(f"{result['ErrorCode']}: {result['ErrorMessage']}")
                 may_be_duplicate = True
-            except (exceptions.EndpointConnectionError, exceptions.ConnectTimeoutError):
+            except exceptions.EndpointConnectionError, exceptions.ConnectTimeoutError:
                 pass  # nothing was sent
-            except (exceptions.ReadTimeoutError, exceptions.ConnectionClosedError):
+            except exceptions.ReadTimeoutError, exceptions.ConnectionClosedError:
                 may_be_duplicate = True
             except exceptions.ClientError as error:
                 if error.response["ResponseMetadata"]["HTTPStatusCode"] < 500:

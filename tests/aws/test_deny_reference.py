@@ -74,6 +74,8 @@ def test_the_catalog_invents_no_action_of_an_aws_service():
 def test_the_catalog_has_the_actions_arns_and_keys_of_the_reference():
     actions = catalog() - OWN_ACTIONS.keys() | {reference.action_of(*each) for each in reference.operations()}
     found = set(warnings([statement for action in sorted(actions) for statement in statements(action)]))
-    excused = {pattern: {each for each in found if all(map(fnmatch, each, pattern))} for pattern in EXCEPTIONS}
+    excused = {
+        pattern: {each for each in found if all(map(fnmatch, each, pattern, strict=True))} for pattern in EXCEPTIONS
+    }
     assert sorted(found.difference(*excused.values())) == []
     assert [pattern for pattern, uses in excused.items() if not uses] == []

@@ -39,7 +39,7 @@ def get(address, path, authority=None, token=None, source="127.0.0.1"):
         try:
             connection.request("GET", path, headers={"Authorization": f"Bearer {token}"} if token else {})
             return connection.getresponse().status
-        except (ssl.SSLError, ConnectionError, http.client.BadStatusLine):
+        except ssl.SSLError, ConnectionError, http.client.BadStatusLine:
             return None
 
 

@@ -20,7 +20,7 @@ RESTART_SECONDS = 5
 
 
 class Pod:
-    def __init__(self, kubelet: "Kubelet", manifest: Document) -> None:
+    def __init__(self, kubelet: Kubelet, manifest: Document) -> None:
         self.kubelet, self.api, self.network = kubelet, kubelet.api, kubelet.api.network
         self.metadata, self.spec = manifest["metadata"], manifest["spec"]
         self.name: str = self.metadata["name"]

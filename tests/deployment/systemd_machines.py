@@ -68,7 +68,7 @@ def ip(namespace: Process, *commands: str) -> None:
 class Machine:
     """A copy of the installed Debian. Its disk outlasts a reboot."""
 
-    def __init__(self, lan: "Lan", number: int) -> None:
+    def __init__(self, lan: Lan, number: int) -> None:
         self.lan, self.name = lan, f"node{number}"
         self.folder, self.cgroup = lan.folder / self.name, lan.cgroup / self.name
         self.container: Process | None = None

@@ -63,7 +63,7 @@ def read_times(path: Path) -> dict[str, float]:
     """The times only decide the order, so a missing or damaged file counts as empty."""
     try:
         return {str(label): float(seconds) for label, seconds in json.loads(path.read_text()).items()}
-    except (OSError, ValueError, TypeError, AttributeError):
+    except OSError, ValueError, TypeError, AttributeError:
         return {}
 
 

@@ -5,7 +5,7 @@ import re
 import threading
 import weakref
 from collections.abc import Callable, Iterable
-from typing import Self, TypeVar, Unpack
+from typing import Self, Unpack
 
 import grpc
 
@@ -26,9 +26,6 @@ from .v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsRes
 from .v1.events_pb2_grpc import EventsStub
 
 ATTEMPT_TIMEOUT_MAX = 60.0
-
-Request = TypeVar("Request")
-Response = TypeVar("Response")
 
 
 class Client(Services):
@@ -62,7 +59,7 @@ class Client(Services):
         self._feeds: weakref.WeakSet[Feed] = weakref.WeakSet()
         self._publishers: weakref.WeakSet[Publisher] = weakref.WeakSet()
 
-    def call(
+    def call[Request, Response](
         self,
         method: Callable[[grpc.Channel], "grpc.UnaryUnaryMultiCallable[Request, Response]"],
         request: Request,
@@ -159,7 +156,7 @@ class Client(Services):
     def __exit__(self, *_: object) -> None:
         self.close()
 
-    def _send_call(self, call: Call[Request, Response]) -> Response:
+    def _send_call[Request, Response](self, call: Call[Request, Response]) -> Response:
         def send(attempt: Attempt) -> Response:
             method = call.method(attempt.channel)
             return method(call.request, timeout=attempt.timeout, credentials=attempt.credentials())

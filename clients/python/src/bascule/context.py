@@ -60,7 +60,7 @@ class Context:
     _origin: tuple[CredentialFiles, Credentials] | None = field(default=None, repr=False, compare=False, kw_only=True)
 
     @staticmethod
-    def load(path: str | os.PathLike[str]) -> "Context":
+    def load(path: str | os.PathLike[str]) -> Context:
         """Reads a context file, such as `basculed issue` writes. Raises an `Error` of the kind `CONTEXT`.
 
         A client with this context picks up renewed credentials from the files that it names.
@@ -171,7 +171,7 @@ def _pem(name: str, path: Path, again: bool) -> str:
 def _check_certificates(name: str, pem: str) -> None:
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=pem)
-    except (ssl.SSLError, TypeError):
+    except ssl.SSLError, TypeError:
         raise _unusable(name, "has no valid certificate; check that it is the right file") from None
 
 

@@ -5,7 +5,6 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
-from typing import TypeVar
 
 import grpc
 
@@ -31,8 +30,6 @@ CHANNEL_OPTIONS = (
     ("grpc.http2.ping_timeout_ms", 10_000),
     ("grpc.http2.max_pings_without_data", 0),
 )
-
-T = TypeVar("T")
 
 
 class Connection:
@@ -115,7 +112,7 @@ class Endpoints:
         self._turn = 0
         self._closed = False
 
-    def run(
+    def run[T](
         self,
         send: Callable[[Attempt], T],
         repeat: Repeat,

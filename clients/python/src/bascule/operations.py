@@ -4,7 +4,7 @@ import enum
 import uuid
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any, Generic, ParamSpec, Protocol, TypeVar, cast, overload
+from typing import Any, Protocol, cast, overload
 
 import grpc
 from google.protobuf.message import Message
@@ -13,12 +13,6 @@ from .retry import Repeat
 from .v1.queues_pb2 import ReceiveMessageRequest
 
 LONG_POLL_MAX = 20
-
-Fields = ParamSpec("Fields")
-Request = TypeVar("Request")
-Response = TypeVar("Response")
-Taken = TypeVar("Taken", contravariant=True)
-Returned = TypeVar("Returned", covariant=True)
 
 
 class Rule(enum.Enum):
@@ -33,7 +27,7 @@ class Rule(enum.Enum):
 
 
 @dataclass(frozen=True, repr=False)
-class Call(Generic[Request, Response]):
+class Call[Request, Response]:
     """A unary request that is ready to be sent."""
 
     method: Callable[[grpc.Channel], "grpc.UnaryUnaryMultiCallable[Request, Response]"]
@@ -42,7 +36,7 @@ class Call(Generic[Request, Response]):
     long_poll: float = 0
 
 
-class Method(Protocol[Fields, Taken, Returned]):
+class Method[**Fields, Taken, Returned](Protocol):
     """An operation of one client."""
 
     @overload
@@ -51,7 +45,7 @@ class Method(Protocol[Fields, Taken, Returned]):
     def __call__(self, *args: Fields.args, **kwargs: Fields.kwargs) -> Returned: ...
 
 
-class Definition(Generic[Fields, Request, Response]):
+class Definition[**Fields, Request, Response]:
     """One unary operation. Its keywords and their types are those of its request's constructor."""
 
     def __init__(self, path: str, request: Callable[Fields, Request], response: type[Response], rule: Rule) -> None:
@@ -85,7 +79,7 @@ def _long_poll(request: Message) -> float:
 class Caller:
     """The client, as its services see it."""
 
-    def _send_call(self, call: Call[Request, Response]) -> Response:
+    def _send_call[Request, Response](self, call: Call[Request, Response]) -> Response:
         raise NotImplementedError
 
 
@@ -96,7 +90,7 @@ class Service:
         self._caller = caller
 
 
-class Operation(Definition[Fields, Request, Response]):
+class Operation[**Fields, Request, Response](Definition[Fields, Request, Response]):
     """Becomes a method of its service."""
 
     def __get__(self, service: Service, owner: object = None) -> Method[Fields, Request, Response]:

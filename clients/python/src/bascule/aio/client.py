@@ -11,7 +11,7 @@ from ..client import Client as BlockingClient
 from ..consumer import check_options
 from ..context import Context
 from ..entries import Detail, PutOptions
-from ..operations import Call, Request, Response
+from ..operations import Call
 from ..publisher import DELAY
 from ..publisher import Publisher as BlockingPublisher
 from ..v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsResponse
@@ -106,7 +106,7 @@ class Client(Services):
     async def __aexit__(self, *_: object) -> None:
         await self.close()
 
-    async def _send_call(self, call: Call[Request, Response]) -> Response:
+    async def _send_call[Request, Response](self, call: Call[Request, Response]) -> Response:
         run = threads.alone if call.long_poll else self._pool.run
         return await run(lambda: self._core.result()._send_call(call))
 

@@ -5,13 +5,13 @@ from typing import Any, cast
 
 from google.protobuf.message import Message
 
-from ..operations import Call, Definition, Fields, Method, Request, Response
+from ..operations import Call, Definition, Method
 
 
 class Caller:
     """The client, as its services see it."""
 
-    async def _send_call(self, call: Call[Request, Response]) -> Response:
+    async def _send_call[Request, Response](self, call: Call[Request, Response]) -> Response:
         raise NotImplementedError
 
 
@@ -22,7 +22,7 @@ class Service:
         self._caller = caller
 
 
-class Operation(Definition[Fields, Request, Response]):
+class Operation[**Fields, Request, Response](Definition[Fields, Request, Response]):
     """Becomes an async method of its service."""
 
     def __get__(self, service: Service, owner: object = None) -> Method[Fields, Request, Coroutine[Any, Any, Response]]:

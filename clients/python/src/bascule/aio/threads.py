@@ -4,11 +4,8 @@ import asyncio
 import threading
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import TypeVar
 
 OPEN_MAX_CALLS = 64
-
-T = TypeVar("T")
 
 
 class Pool:
@@ -17,7 +14,7 @@ class Pool:
     def __init__(self) -> None:
         self._executor = ThreadPoolExecutor(OPEN_MAX_CALLS, "bascule-call")
 
-    async def run(self, work: Callable[[], T]) -> T:
+    async def run[T](self, work: Callable[[], T]) -> T:
         """Once `work` has started, cancelling does not stop it."""
         try:
             future = self._executor.submit(work)
@@ -29,7 +26,7 @@ class Pool:
         self._executor.shutdown(wait=False)
 
 
-def start(work: Callable[[], T]) -> Future[T]:
+def start[T](work: Callable[[], T]) -> Future[T]:
     """Runs what may wait for long on a thread of its own, so that it holds up no calls. It cannot be cancelled."""
     future: Future[T] = Future()
     future.set_running_or_notify_cancel()
@@ -44,5 +41,5 @@ def start(work: Callable[[], T]) -> Future[T]:
     return future
 
 
-async def alone(work: Callable[[], T]) -> T:
+async def alone[T](work: Callable[[], T]) -> T:
     return await asyncio.wrap_future(start(work))
