@@ -13,7 +13,6 @@ CATALOG = Path(__file__).parents[2] / "crates/policy/src"
 ANY = "*"
 
 OWN_ACTIONS = {
-    "iam:UpdateOpenIDConnectProvider": "also sets the description and the keys, which AWS does not have",
     "organizations:ListOrganizationalUnits": "lists the whole tree, and AWS only one parent's units",
 }
 # (action, what the linter warns of): why no request has it.
@@ -21,13 +20,19 @@ EXCEPTIONS = {
     ("sts:GetSessionToken", "sts:GetSessionToken"): "no policy applies to it in AWS either",
     (ANY, "events:ManagedBy"): "no service manages rules",
     (ANY, "events:SystemMetadata/*"): "belongs to another kind of bus",
+    (ANY, "iam:*IdentityCenter*"): "there is no IAM Identity Center",
+    (ANY, "iam:*IdentityProviderIssuers"): "not derived; a policy can match the issuer in the provider's ARN",
+    (ANY, "iam:EnableIdentityPropagation"): "there are no context providers",
+    (ANY, "iam:RequestSigninSessionDuration"): "roles have no such setting",
     (ANY, "iam:RoleTemplateARN"): "there are no role templates",
     (ANY, "kms:EncryptionContext*"): "keys are used without an encryption context",
     (ANY, "kms:MultiRegionKeyType"): "there are no multi-Region keys",
-    (ANY, "kms:RecipientAttestation:*"): "there are no enclaves",
+    (ANY, "kms:PolicyName"): "not derived; the only policy of a key is `default`",
+    (ANY, "kms:RecipientAttestation*"): "there are no enclaves",
     (ANY, "kms:TrailingDaysWithoutKeyUsage"): "the last use of a key is not stored",
     (ANY, "kms:ViaService"): "services only encrypt and decrypt for their callers",
     (ANY, "saml:*"): "there is no SAML",
+    (ANY, "sts:RequestContext*"): "the member ProvidedContexts is refused",
     (ANY, "sts:TransitiveTagKeys"): "the member is refused",
     ("sts:AssumeRoleWithWebIdentity", "aws:*Tag*"): "tokens with tags are refused",
     ("sts:AssumeRoleWithWebIdentity", "sts:*"): "the claims that only AWS defines are not read",
