@@ -534,7 +534,7 @@ impl Daemon {
 }
 
 impl Drop for Daemon {
-    #[expect(clippy::print_stderr, reason = "runners show what a test prints where it failed, and only there")]
+    #[allow(clippy::print_stderr, reason = "runners show what a test prints where it failed, and only there")]
     fn drop(&mut self) {
         self.running = None;
         eprintln!("--- the end of {}:\n{}\n---", self.log_path().display(), self.log_tail());

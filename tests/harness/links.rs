@@ -37,7 +37,7 @@ pub enum LinkKind {
 impl LinkKind {
     /// Chooses namespaces if available. Otherwise prints the reason and chooses relays.
     #[must_use]
-    #[expect(clippy::print_stderr, reason = "which of the two it was belongs to what a test shows")]
+    #[allow(clippy::print_stderr, reason = "which of the two it was belongs to what a test shows")]
     pub fn possible() -> Self {
         let Some(why) = hosts::unavailable_reason() else { return Self::Hosts };
         eprintln!("--- no network namespaces, so that wires are relays on loopback: {why}");

@@ -558,14 +558,15 @@ fn create_links(places: &[NodeLayout], wires: LinkKind) -> Outcome<Links> {
 
 fn places(home: &Path, zones: &[String], wires: LinkKind, ports: &mut ReservedPorts) -> Outcome<Vec<NodeLayout>> {
     let addresses = (0..zones.len() * 4).map(|_| ports.reserve()).collect::<Outcome<Vec<SocketAddr>>>()?;
-    let places = zones.iter().zip(addresses.chunks_exact(4)).zip(1..).map(|((zone, addresses), number)| NodeLayout {
-        number,
-        zone: zone.clone(),
-        home: home.join(format!("node-{number}")),
-        grpc: addresses[0],
-        peer: wires.address(number, 0, addresses[1].port()),
-        admin: addresses[2],
-        region: addresses[3],
-    });
+    let places =
+        zones.iter().zip(addresses.as_chunks::<4>().0).zip(1..).map(|((zone, addresses), number)| NodeLayout {
+            number,
+            zone: zone.clone(),
+            home: home.join(format!("node-{number}")),
+            grpc: addresses[0],
+            peer: wires.address(number, 0, addresses[1].port()),
+            admin: addresses[2],
+            region: addresses[3],
+        });
     Ok(places.collect())
 }

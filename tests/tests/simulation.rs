@@ -5,8 +5,6 @@
 //! Out: the invariant violations in the resulting history, if any.
 //! Never: real clocks, randomness, files or sockets.
 
-#![expect(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
-
 mod simulation {
     mod audit;
     mod campaign;

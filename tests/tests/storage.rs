@@ -1,7 +1,5 @@
 //! Tests replication on real storage: openraft's storage suite on encrypted files, and recovery of a group from disk.
 
-#![expect(clippy::unwrap_used, reason = "what fails here fails the test")]
-
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};

@@ -212,7 +212,7 @@ impl OutputBlock {
     fn write(&self, colour: bool, to: &mut dyn Write) -> io::Result<()> {
         let mut table = Table::new();
         // Do not wrap: whole lines work with grep, and wrapping would need the terminal's width.
-        table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+        table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
         match self {
             OutputBlock::Line(text) => return writeln!(to, "{}", escape_controls(text)),
             OutputBlock::Block(lines) => {

@@ -26,7 +26,7 @@ pub(crate) mod targets;
 pub(crate) mod validators;
 pub(crate) mod webhooks;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{ScheduleState, Warning};
@@ -56,9 +56,9 @@ struct Change {
     /// The page that shows the changed resource.
     back: String,
     /// The fields that the user can edit.
-    inputs: Option<Markup>,
+    inputs: Option<Html>,
     /// More about what would happen.
-    details: Option<Markup>,
+    details: Option<Html>,
     /// Whether the confirmation leads to this page again, because `details` are what the user wants.
     stays: bool,
 }
@@ -68,7 +68,7 @@ impl Change {
         Self { title, command, result, back, inputs: None, details: None, stays: false }
     }
 
-    fn with_inputs(self, inputs: Markup) -> Self {
+    fn with_inputs(self, inputs: Html) -> Self {
         Self { inputs: Some(inputs), ..self }
     }
 }

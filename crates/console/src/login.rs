@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use http::StatusCode;
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use bascule_api::iam::v1::{GetCallerIdentityRequest, GetCallerIdentityResponse};
@@ -41,7 +41,7 @@ impl Console {
         self.plain_page(StatusCode::OK, &body)
     }
 
-    fn plain_page(&self, status: StatusCode, body: &Markup) -> Response {
+    fn plain_page(&self, status: StatusCode, body: &Html) -> Response {
         responses::html(status, layout::login_document(&self.region, body))
     }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
-use maud::{Markup, html};
+use maud::{Html, html};
 use tokio::io::AsyncReadExt;
 use tokio::sync::{Mutex, Semaphore};
 
@@ -103,7 +103,7 @@ impl OidcClient {
         }
     }
 
-    pub(crate) fn buttons(&self) -> Markup {
+    pub(crate) fn buttons(&self) -> Html {
         html! {
             @for (at, role) in self.settings.roles.iter().enumerate() {
                 @let name = role.resource().rsplit('/').next().unwrap_or_default();

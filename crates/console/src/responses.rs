@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use http::header::{CONTENT_TYPE, LOCATION, SET_COOKIE};
 use http::{HeaderName, HeaderValue, StatusCode};
-use maud::Markup;
+use maud::Html;
 
 use bascule_api::reasons::Reason;
 
@@ -37,7 +37,7 @@ fn response(status: StatusCode, content_type: &'static str, body: Bytes) -> Resp
     response
 }
 
-pub(crate) fn html(status: StatusCode, document: Markup) -> Response {
+pub(crate) fn html(status: StatusCode, document: Html) -> Response {
     response(status, "text/html; charset=utf-8", document.into_string().into())
 }
 

@@ -3,7 +3,7 @@
 //! Browsers send a cookie to every port of its host, so another web server there can learn it. It cannot learn the
 //! console's URLs, and a session needs both.
 
-use maud::{Markup, PreEscaped};
+use maud::Html;
 
 use bascule_keyring::signature::constant_time_eq;
 use bascule_model::connection::Secret;
@@ -38,10 +38,12 @@ impl SessionPath {
     }
 
     /// Moves a document's links and forms below the path. Users' text cannot match, because its quotes are escaped.
-    pub(crate) fn apply(&self, document: Markup) -> Markup {
-        PreEscaped(["href", "action", "hx-post"].iter().fold(document.into_string(), |html, attribute| {
-            html.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{}", self.url("/")))
-        }))
+    pub(crate) fn apply(&self, document: Html) -> Html {
+        Html::from_already_escaped(
+            ["href", "action", "hx-post"].iter().fold(document.into_string(), |html, attribute| {
+                html.replace(&format!(" {attribute}=\"/"), &format!(" {attribute}=\"{}", self.url("/")))
+            }),
+        )
     }
 }
 

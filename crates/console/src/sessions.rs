@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use http::HeaderMap;
 use http::header::COOKIE;
-use maud::Markup;
+use maud::Html;
 use parking_lot::Mutex;
 
 use bascule_api::iam::v1::GetCallerIdentityResponse;
@@ -88,7 +88,7 @@ pub(crate) struct Session {
     pub(crate) path: SessionPath,
     pub(crate) open_forms: Mutex<OpenForms>,
     /// The result of the last action, which the next page shows.
-    pub(crate) result: Mutex<Option<Markup>>,
+    pub(crate) result: Mutex<Option<Html>>,
 }
 
 impl Session {

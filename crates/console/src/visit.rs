@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
@@ -98,7 +98,7 @@ impl<'a> Visit<'a> {
     }
 
     /// Links to the first and the next page of a list.
-    pub(crate) fn pager(&self, next_token: &str) -> Markup {
+    pub(crate) fn pager(&self, next_token: &str) -> Html {
         html! {
             @if !next_token.is_empty() || !self.page_token().is_empty() {
                 p.buttons {

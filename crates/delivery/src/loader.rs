@@ -180,7 +180,7 @@ fn load_event(
 ) -> Result<usize, Error> {
     let index = event.stored.stamped_at();
     let is_done = |uid: Uid| event.done.binary_search(&uid).is_ok();
-    let mut pending = SmallVec::<[LaneTarget; 2]>::new();
+    let mut pending = SmallVec::<LaneTarget, 2>::new();
     for rule in event.stored.stamp.rules.iter().copied().map(Uid) {
         let Some(targets) = rules.get(rule) else {
             if !is_done(rule) {

@@ -95,7 +95,7 @@ impl DeletedResource {
     }
 
     fn of_lane(&self, view: &View, lane: &Lane, now: Millis) -> Option<ResourceUse> {
-        let target = Some(&lane.target).filter(|_| !view.is_unused_lane(lane.uid))?;
+        let target = (!view.is_unused_lane(lane.uid)).then_some(&lane.target)?;
         let how = match self {
             Self::Target(_) if target.local_arn().is_some_and(|arn| self.is(arn)) => "",
             Self::Target(_) => {

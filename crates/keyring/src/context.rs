@@ -62,20 +62,20 @@ pub struct FrameContext {
 }
 
 /// Associated data. A context, a frame's head and a slot's header fit without an allocation.
-pub(crate) type Associated = SmallVec<[u8; 256]>;
+pub(crate) type Associated = SmallVec<u8, 256>;
 
 const LABEL: &[u8; 13] = b"bascule frame";
 
 impl FrameContext {
     /// Encodes all fields at a fixed width so that the encoding is unambiguous.
     pub(crate) fn encode(&self, format: u8) -> Associated {
-        let mut bytes = Associated::from_slice(LABEL);
+        let mut bytes = Associated::from(LABEL.as_slice());
         bytes.push(format);
-        bytes.extend_from_slice(&self.cluster.0);
-        bytes.extend_from_slice(&self.bus.0.to_be_bytes());
-        bytes.extend_from_slice(&self.event.0);
+        bytes.extend_from_slice_copy(&self.cluster.0);
+        bytes.extend_from_slice_copy(&self.bus.0.to_be_bytes());
+        bytes.extend_from_slice_copy(&self.event.0);
         bytes.push(self.kind as u8);
-        bytes.extend_from_slice(&self.stamp_hash);
+        bytes.extend_from_slice_copy(&self.stamp_hash);
         bytes
     }
 }

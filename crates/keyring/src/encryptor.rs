@@ -84,7 +84,7 @@ impl FrameEncryptor {
         let associated = head.associated(context);
         let content = Secret::generate(self.nonces.entropy())?;
         let (salt, counter) = self.nonces.take()?;
-        let mut slots = SmallVec::<[_; 1]>::with_capacity(keys.len());
+        let mut slots = SmallVec::<_, 1>::with_capacity(keys.len());
         for key in keys {
             let subkey = key.subkey(&salt)?;
             key.remember(salt, &subkey);

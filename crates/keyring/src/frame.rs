@@ -224,7 +224,7 @@ pub(crate) fn make_slot(
 
 fn joined(parts: &[&[u8]]) -> Associated {
     let mut all = Associated::new();
-    parts.iter().for_each(|part| all.extend_from_slice(part));
+    parts.iter().for_each(|part| all.extend_from_slice_copy(part));
     all
 }
 

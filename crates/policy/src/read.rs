@@ -164,7 +164,7 @@ impl StatementParser {
             let letters = if own { "letters and digits" } else { "printable ASCII characters" };
             return Err(path.invalid_value(sid, format!("it may contain only {letters}")));
         }
-        Ok(Some(sid.into()).filter(|_| !sid.is_empty()))
+        Ok((!sid.is_empty()).then_some(sid.into()))
     }
 
     fn actions(

@@ -127,7 +127,7 @@ async fn write(nodes: Endpoints, recorder: Arc<LoadRecorder>, rules: Vec<String>
     let mut ticks = interval(WRITE_EVERY);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let slots = KEYS * rules.len() as u64;
-    for value in 0.. {
+    for value in 0..=u64::MAX {
         let work = recorder.work_unless_held().await;
         let slot = value % slots;
         let (rule, key) = slot_location(slot);

@@ -115,9 +115,11 @@ impl LoadRecorder {
     /// so no call can start while the load is both paused and idle.
     pub async fn work_unless_held(&self) -> BusyCaller<'_> {
         loop {
-            if let Some(work) = Some(self.work()).filter(|_| !self.is_held()) {
+            let work = self.work();
+            if !self.is_held() {
                 return work;
             }
+            drop(work);
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     }

@@ -76,7 +76,7 @@ async fn attack(daemon: &Daemon, mut next: impl FnMut(u32) -> Vec<u8>) -> Outcom
         }
     }
     let told = timeout(ATTACK.saturating_sub(began.elapsed()), reading).await;
-    let (stopped, resets) = (told.is_ok(), told.map_or(Ok(0), |told| told)?);
+    let (stopped, resets) = (told.is_ok(), told.unwrap_or(Ok(0))?);
     Ok(AttackResult { stopped, sent_bytes, took: began.elapsed(), resets })
 }
 
@@ -186,7 +186,6 @@ async fn frame_floods_are_stopped() -> Outcome {
     Ok(())
 }
 
-#[expect(clippy::print_stderr, reason = "runners show what a test prints where it failed, or when asked")]
 fn told(what: &str, ended: &AttackResult, grown: u64) {
     eprintln!("{what}: {ended}, grown by {grown} bytes");
 }

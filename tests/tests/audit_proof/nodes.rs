@@ -244,7 +244,7 @@ async fn one_key_verifies_all_nodes_through_a_join_a_removal_and_its_rotation() 
     command::run_json(nodes.node(1)?, &["cluster", "remove", "3", "--yes"])?;
     let current = wait::until("a new root key", 2 * FORM_LIMIT, async || {
         let status = command::run_json(nodes.node(1)?, &["cluster", "rotation", "status", "--wait", "120"])?;
-        Ok(Some(public_key(nodes.node(1)?, &["--current"])?).filter(|_| status["RemovedNodeId"] == 3))
+        Ok((status["RemovedNodeId"] == 3).then_some(public_key(nodes.node(1)?, &["--current"])?))
     })
     .await?;
     // The node was down, so nothing shows that its copies reach to the end of its logs.

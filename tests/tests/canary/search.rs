@@ -42,7 +42,7 @@ impl Search {
     pub fn new(canaries: &[Canary]) -> Self {
         let mut needles: HashMap<_, Vec<_>> = HashMap::new();
         for canary in canaries {
-            for piece in canary.text.as_bytes().chunks_exact(PIECE_DIGITS) {
+            for piece in canary.text.as_bytes().as_chunks::<PIECE_DIGITS>().0 {
                 for spelling in encodings(piece) {
                     if let Some(head) = spelling.first_chunk::<HEAD_BYTES>() {
                         needles.entry(*head).or_default().push((spelling, canary.place));

@@ -46,7 +46,7 @@ impl Visit<'_> for Sentences {
     fn visit_attribute(&mut self, _: &syn::Attribute) {}
 
     fn visit_item_impl(&mut self, block: &syn::ItemImpl) {
-        let name = block.trait_.as_ref().and_then(|(_, path, _)| path.segments.last());
+        let name = block.trait_.as_ref().and_then(|(path, _)| path.segments.last());
         if name.is_none_or(|name| name.ident != "Debug") {
             visit::visit_item_impl(self, block);
         }

@@ -158,16 +158,17 @@ impl Builder<'_> {
             let line = span.start.line() as u64;
             self.charge(line, depth, 0)?;
             let value = match &event {
-                Event::SequenceEnd | Event::MappingEnd | Event::StreamEnd => break,
-                Event::SequenceStart(..) => Value::List(self.nodes(depth + 1)?),
-                Event::MappingStart(..) => Value::Map(entries(self.nodes(depth + 1)?)?),
-                Event::Scalar(text, style, _, tag) => {
-                    if *style != ScalarStyle::Plain && text.chars().any(|it| invisible::name(it).is_some()) {
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } | Event::StreamEnd { .. } => break,
+                Event::SequenceStart { .. } => Value::List(self.nodes(depth + 1)?),
+                Event::MappingStart { .. } => Value::Map(entries(self.nodes(depth + 1)?)?),
+                Event::Scalar { value: text, style, tag, .. } => {
+                    let is_plain = matches!(style, ScalarStyle::Plain { .. });
+                    if !is_plain && text.chars().any(|it| invisible::name(it).is_some()) {
                         self.text_lines.insert(line, span.end.line() as u64);
                     }
-                    scalar(text, *style, tag.as_deref())
+                    scalar(text, is_plain, tag.as_deref())
                 }
-                Event::Alias(anchor) => {
+                Event::Alias { anchor_id: anchor, .. } => {
                     let node = self.anchors.get(anchor).cloned();
                     let node =
                         node.ok_or_else(|| Problem::new(line, "an alias cannot refer to a value that contains it"))?;
@@ -216,8 +217,8 @@ impl Builder<'_> {
     }
 }
 
-fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Value {
-    let is_text = tag.and_then(Tag::core_suffix).map_or(style != ScalarStyle::Plain, |tag| tag == "str");
+fn scalar(text: &str, is_plain: bool, tag: Option<&Tag>) -> Value {
+    let is_text = tag.and_then(Tag::core_suffix).map_or(!is_plain, |tag| tag == "str");
     match text {
         _ if is_text => Value::Text(text.to_owned()),
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,

@@ -1,6 +1,6 @@
 //! The lists from which a form lets the user pick a target, a role or another resource.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::iam::v1::ListRolesRequest;
 use bascule_api::reasons::Reason;
@@ -119,7 +119,7 @@ impl Choices {
     }
 
     /// Returns the ARN and the markup of its two fields. One that is typed comes before one that is picked.
-    pub(super) fn pick(&self, visit: &Visit<'_>, label: &str, name: &str, stored: &str) -> (String, Markup) {
+    pub(super) fn pick(&self, visit: &Visit<'_>, label: &str, name: &str, stored: &str) -> (String, Html) {
         let list_name = format!("{name}-picked");
         let (picked, typed) = (visit.field(&list_name, stored), visit.field(name, "").trim().to_owned());
         let lists = || self.0.iter().filter_map(|(heading, listed)| Some((heading, &listed.as_ref().ok()?.0)));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_keyring::signature::sha256_hex;
@@ -40,7 +40,7 @@ pub(super) fn is_typing(visit: &Visit<'_>) -> bool {
     visit.request.headers.contains_key("hx-request")
 }
 
-pub(super) fn hidden_fields(visit: &Visit<'_>, command: &str) -> Markup {
+pub(super) fn hidden_fields(visit: &Visit<'_>, command: &str) -> Html {
     html! {
         @if !is_typing(visit) { input type="hidden" name="form_id" value=(visit.session.open_forms.lock().open()); }
         input type="hidden" name="shown" value=(sha256_hex(command.as_bytes()));

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::Markup;
+use maud::Html;
 use serde_json::value::RawValue;
 
 use bascule_api::admin::v1::{RedriveDeadLettersRequest, RedriveDeadLettersResponse, ResendEventRequest};
@@ -100,7 +100,7 @@ pub(super) async fn redrive(visit: &Visit<'_>, skip_validation: bool, validate_o
 }
 
 /// Asks for a fallback target if some dead letters need one.
-pub(super) fn fallback_input(missing_target_count: u32, fallback: &str) -> Option<Markup> {
+pub(super) fn fallback_input(missing_target_count: u32, fallback: &str) -> Option<Html> {
     let label = "Fallback target: the id of a target of the same rule, for events whose own was removed";
     (missing_target_count > 0 || !fallback.is_empty()).then(|| forms::line(label, "fallback", fallback, ""))
 }

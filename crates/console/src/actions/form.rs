@@ -1,6 +1,6 @@
 //! Reads the fields of an action's form, and builds their markup and the CLI command from the same calls.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::Secret;
@@ -14,7 +14,7 @@ use crate::visit::Visit;
 /// Each field is named after its flag.
 pub(super) struct Form<'a> {
     visit: &'a Visit<'a>,
-    inputs: Vec<Markup>,
+    inputs: Vec<Html>,
     flags: Vec<(&'static str, String)>,
     /// The flags that remove a stored value.
     cleared: Vec<&'static str>,

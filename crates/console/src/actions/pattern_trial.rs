@@ -1,6 +1,6 @@
 //! Tries the pattern in the rule editor on the recent events of its bus.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::v1::{PatternTrialGroup, PatternTrialResult, TryPatternRequest};
 
@@ -8,7 +8,7 @@ use crate::html::{format, links, parts};
 use crate::visit::Visit;
 
 /// `rule` is empty for a new rule.
-pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str, pattern: &str) -> Markup {
+pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str, pattern: &str) -> Html {
     let (event_bus_name, rule) = (bus.to_owned(), rule.to_owned());
     let request = TryPatternRequest { event_pattern: pattern.to_owned(), event_bus_name, rule, ..Default::default() };
     let trial = visit.call(request).await;
@@ -26,7 +26,7 @@ pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str, pattern: &
     })
 }
 
-fn group(bus: &str, group: &PatternTrialGroup) -> Markup {
+fn group(bus: &str, group: &PatternTrialGroup) -> Html {
     let meaning = match group.result() {
         PatternTrialResult::Gained => "that the saved pattern misses".to_owned(),
         PatternTrialResult::Lost => "that only the saved pattern matches".to_owned(),

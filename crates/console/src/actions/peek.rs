@@ -5,7 +5,7 @@
 //! received.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -69,7 +69,7 @@ pub(super) async fn peek(visit: &Visit<'_>, dry_run: bool) -> Result<Change, Ref
     Ok(Change { details, stays: true, ..Change::new(format!("Peek into `{queue}`"), command, result, back) })
 }
 
-fn message(it: &QueueMessage) -> Markup {
+fn message(it: &QueueMessage) -> Html {
     let body: String = it.body.chars().take(MESSAGE_LIMIT_CHARS).collect();
     let mut facts = vec![
         ("Sent", parts::time(it.sent_time.as_ref())),

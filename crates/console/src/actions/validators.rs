@@ -40,7 +40,7 @@ pub(super) async fn put(visit: &Visit<'_>, validate_only: bool) -> Result<Change
         form.require(!event_bus_arn.is_empty(), "Pick the bus whose events it checks.");
     }
     let schema_arn = form.pick("Schema", "schema-arn", &stored.schema_arn, &schemas);
-    let version = Some(stored.schema_version).filter(|_| !saving.is_new());
+    let version = (!saving.is_new()).then_some(stored.schema_version);
     let version = form.number("Version of the schema; 0 follows the newest", "schema-version", version, "0");
     let source = form.line("Only events of this source", "source", &stored.source, "the schema's, or any");
     let detail_type = form.line("Only of this detail type", "detail-type", &stored.detail_type, "the schema's, or any");

@@ -1,6 +1,6 @@
 //! The frame around every page.
 
-use maud::{DOCTYPE, Markup, html};
+use maud::{DOCTYPE, Html, html};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -40,11 +40,11 @@ pub(crate) struct Page {
     title: String,
     /// The labels and URLs of the pages above it.
     parents: Vec<(String, String)>,
-    body: Markup,
+    body: Html,
 }
 
 impl Page {
-    pub(crate) fn new(title: impl Into<String>, body: Markup) -> Self {
+    pub(crate) fn new(title: impl Into<String>, body: Html) -> Self {
         Self { title: title.into(), parents: Vec::new(), body }
     }
 
@@ -63,7 +63,7 @@ impl Page {
     }
 }
 
-fn frame(title: &str, region: &str, body: &Markup) -> Markup {
+fn frame(title: &str, region: &str, body: &Html) -> Html {
     html! {
         (DOCTYPE)
         html lang="en" {
@@ -82,15 +82,15 @@ fn frame(title: &str, region: &str, body: &Markup) -> Markup {
     }
 }
 
-pub(crate) fn login_document(region: &str, body: &Markup) -> Markup {
+pub(crate) fn login_document(region: &str, body: &Html) -> Html {
     frame("Log in", region, &html! { main.login { h1 { "Log in to Bascule" } p.muted { "Region " (region) } (body) } })
 }
 
-pub(crate) fn form_token(visit: &Visit<'_>) -> Markup {
+pub(crate) fn form_token(visit: &Visit<'_>) -> Html {
     html! { input type="hidden" name=(FORM_TOKEN) value=(visit.session.form_token.reveal()); }
 }
 
-pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Markup {
+pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Html {
     let (identity, path) = (&visit.session.identity, visit.request.path);
     // Only pages that are loaded whole show it.
     let result = visit.request.form.is_none().then(|| visit.session.result.lock().take()).flatten();

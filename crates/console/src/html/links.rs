@@ -1,6 +1,6 @@
 //! The URLs of pages and actions that others link to.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_model::arn::Arn;
 
@@ -35,7 +35,7 @@ pub(crate) fn dead_letters(owner: &str, code: &str) -> String {
 }
 
 /// A link to the page of `arn`, if it has one and is in the region and account of `user_arn`. Otherwise the ARN.
-pub(crate) fn resource(user_arn: &str, arn: &str) -> Markup {
+pub(crate) fn resource(user_arn: &str, arn: &str) -> Html {
     let is_near = user_arn.split(':').skip(3).take(2).eq(arn.split(':').skip(3).take(2));
     let parsed = Arn::parse("Arn", arn).ok().filter(|_| is_near);
     let link = parsed.as_ref().and_then(|it| match (it.service(), it.resource().split_once('/')) {
@@ -64,7 +64,7 @@ pub(crate) fn event(bus: &str, id: &str) -> String {
 }
 
 /// A button that leads to the confirmation of an action.
-pub(crate) fn action(label: &str, name: &str, fields: &[(&str, &str)]) -> Markup {
+pub(crate) fn action(label: &str, name: &str, fields: &[(&str, &str)]) -> Html {
     html! { a.button href=(url(&format!("{PATH_PREFIX}{name}"), fields)) { (label) } }
 }
 
@@ -94,7 +94,7 @@ impl TargetPath {
     }
 
     /// A button for an action on this target. `event`, if not empty, is what it is about or what led to it.
-    pub(crate) fn action(&self, label: &str, name: &str, event: &str) -> Markup {
+    pub(crate) fn action(&self, label: &str, name: &str, event: &str) -> Html {
         action(label, name, &[&self.fields()[..], &[("event", event)]].concat())
     }
 

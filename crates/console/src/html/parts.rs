@@ -2,7 +2,7 @@
 
 use std::fmt::Debug;
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use prost_types::Timestamp;
 
 use bascule_api::reasons::Reason;
@@ -21,7 +21,7 @@ const BAD: &str = "alarm, dead lettered, denied, down, dropped, explicit deny, f
 
 /// A message of the API, which marks names and commands with backticks. It may quote a server's reply, so a backtick
 /// without a partner leaves the whole message as it is.
-pub(crate) fn prose(text: &str) -> Markup {
+pub(crate) fn prose(text: &str) -> Html {
     if text.matches('`').count() % 2 == 1 {
         return html! { (text) };
     }
@@ -36,66 +36,68 @@ pub(crate) fn tone(state: impl Debug) -> &'static str {
 }
 
 /// A value of one of the API's enums.
-pub(crate) fn badge(state: impl Debug + Copy) -> Markup {
+pub(crate) fn badge(state: impl Debug + Copy) -> Html {
     html! { span.badge.(tone(state)) { (format::words(state)) } }
 }
 
-pub(crate) fn time(time: Option<&Timestamp>) -> Markup {
+pub(crate) fn time(time: Option<&Timestamp>) -> Html {
     let text = time.and_then(bascule_api::time::millis).map(|time| time.rfc3339_seconds());
     html! { @if let Some(text) = text { time datetime=(text) { (text.replace('T', " ").trim_end_matches('Z')) } } }
 }
 
-pub(crate) fn json(text: &str) -> Markup {
+pub(crate) fn json(text: &str) -> Html {
     html! { pre { (format::indent(text)) } }
 }
 
-pub(crate) fn command(line: &str) -> Markup {
+pub(crate) fn command(line: &str) -> Html {
     html! { pre.command { (line) } }
 }
 
-pub(crate) fn button(label: &str, url: &str) -> Markup {
+pub(crate) fn button(label: &str, url: &str) -> Html {
     html! { a.button href=(url) { (label) } }
 }
 
 /// What a response says about its own completeness.
-pub(crate) fn notes(notes: &[String]) -> Markup {
+pub(crate) fn notes(notes: &[String]) -> Html {
     html! { @for note in notes { p.notice.plain { (prose(note)) } } }
 }
 
 /// Gives each cell its heading, which narrow screens show in place of columns. Users' text cannot match, being escaped.
-fn labelled(row: &Markup, headings: &[&str]) -> Markup {
-    let mut cells = row.0.split("<td");
+fn labelled(row: Html, headings: &[&str]) -> Html {
+    let row = row.into_string();
+    let mut cells = row.split("<td");
     let mut html = cells.next().unwrap_or_default().to_owned();
     for (at, cell) in cells.enumerate() {
         let heading = headings.get(at).map_or("", |it| it.trim_start_matches('#'));
-        html += &format!("<td data-label=\"{}\"{cell}", text(heading).0);
+        html += &format!("<td data-label=\"{}\"{cell}", text(heading).into_string());
     }
-    PreEscaped(html)
+    Html::from_already_escaped(html)
 }
 
 /// A table, or the sentence `empty` if it has no rows. A heading that starts with `#` is that of a column of numbers.
-pub(crate) fn table(headings: &[&str], rows: impl IntoIterator<Item = Markup>, empty: &str) -> Markup {
-    let rows: Vec<Markup> = rows.into_iter().collect();
+pub(crate) fn table(headings: &[&str], rows: impl IntoIterator<Item = Html>, empty: &str) -> Html {
+    let rows: Vec<Html> = rows.into_iter().collect();
     html! {
         @if rows.is_empty() { p.empty { (prose(empty)) } } @else {
             table {
                 thead { tr { @for it in headings { th.number[it.starts_with('#')] { (it.trim_start_matches('#')) } } } }
-                tbody { @for row in &rows { tr { (labelled(row, headings)) } } }
+                tbody { @for row in rows { tr { (labelled(row, headings)) } } }
             }
         }
     }
 }
 
 /// Labelled values. Empty ones are left out.
-pub(crate) fn facts(rows: &[(&str, Markup)]) -> Markup {
-    html! { dl { @for (label, value) in rows { @if !value.0.is_empty() { dt { (label) } dd { (value) } } } } }
+pub(crate) fn facts(rows: &[(&str, Html)]) -> Html {
+    let filled = rows.iter().filter(|(_, value)| !value.clone().into_string().is_empty());
+    html! { dl { @for (label, value) in filled { dt { (label) } dd { (value) } } } }
 }
 
-pub(crate) fn text(text: &str) -> Markup {
+pub(crate) fn text(text: &str) -> Html {
     html! { (text) }
 }
 
-pub(crate) fn refusal(refusal: &Refusal) -> Markup {
+pub(crate) fn refusal(refusal: &Refusal) -> Html {
     let is_denial = refusal.reason == Reason::AccessDenied;
     html! {
         .notice.refusal.(if is_denial { "plain" } else { "bad" }) {
@@ -108,7 +110,7 @@ pub(crate) fn refusal(refusal: &Refusal) -> Markup {
 }
 
 /// A part of a page that needs a call of its own. If that fails, the rest of the page still shows.
-pub(crate) fn section<T>(title: &str, result: Result<T, Refusal>, render: impl FnOnce(T) -> Markup) -> Markup {
+pub(crate) fn section<T>(title: &str, result: Result<T, Refusal>, render: impl FnOnce(T) -> Html) -> Html {
     html! { section { h2 { (title) } (result.map_or_else(|error| refusal(&error), render)) } }
 }
 
@@ -120,8 +122,8 @@ mod tests {
 
     #[test]
     fn markup_in_messages_stays_text() {
-        assert_eq!(prose("<b> `<i>\"` &").0, "&lt;b&gt; <code>&lt;i&gt;&quot;</code> &amp;");
-        assert_eq!(prose("Reply: don`t <b>. Run `a`.").0, "Reply: don`t &lt;b&gt;. Run `a`.");
+        assert_eq!(prose("<b> `<i>\"` &").into_string(), "&lt;b&gt; <code>&lt;i&gt;&quot;</code> &amp;");
+        assert_eq!(prose("Reply: don`t <b>. Run `a`.").into_string(), "Reply: don`t &lt;b&gt;. Run `a`.");
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_model::time::Millis;
 
@@ -51,7 +51,7 @@ fn path(points: &[(u64, f64)], axis: Axis, top: f64) -> String {
     path
 }
 
-pub(crate) fn plot(title: &str, axis: Axis, all: &[Series]) -> Markup {
+pub(crate) fn plot(title: &str, axis: Axis, all: &[Series]) -> Html {
     let peak = |series: &Series| series.points.iter().map(|(_, value)| *value).reduce(f64::max);
     let top = round_up(all.iter().filter_map(peak).fold(0.0, f64::max));
     let clock = |seconds: u64| Millis(seconds * 1_000).rfc3339_seconds().get(11..16).unwrap_or_default().to_owned();

@@ -1,6 +1,6 @@
 //! Explains why a principal may or may not do something, and lists recent denials.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::iam::v1::{EvaluationResult, SimulatePrincipalPolicyRequest};
 use bascule_api::reasons::Reason;
@@ -47,7 +47,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Access", body))
 }
 
-fn decision(result: &EvaluationResult) -> Markup {
+fn decision(result: &EvaluationResult) -> Html {
     let rows = result.statements.iter().map(|it| {
         html! {
             td { (it.layer) }

@@ -1,6 +1,6 @@
 //! Archives, and the replays of their events.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::problems::archive_gap;
 use bascule_api::status::Refusal;
@@ -36,7 +36,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Archives and replays", html! { (tabs) (list) }))
 }
 
-fn archive(it: &Archive) -> Markup {
+fn archive(it: &Archive) -> Html {
     let bus = it.event_bus_arn.split_once('/').map_or("", |(_, name)| name);
     html! {
         td { (it.name) p.muted { (it.description) } }
@@ -56,7 +56,7 @@ fn archive(it: &Archive) -> Markup {
     }
 }
 
-fn replay(it: &Replay) -> Markup {
+fn replay(it: &Replay) -> Html {
     let progress = it.progress.clone().unwrap_or_default();
     let action = |label, name| links::action(label, name, &[("replay", &it.name)]);
     html! {

@@ -1,6 +1,6 @@
 //! Searches the audit log.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::Value;
 
 use bascule_api::admin::v1::{AuditFilter, AuditRecord, LookupAttribute, LookupEventsRequest, LookupEventsResponse};
@@ -57,7 +57,7 @@ pub(super) async fn lookup(
     visit.call(LookupEventsRequest { filter: Some(filter), start_time: None, end_time, page_size, page_token }).await
 }
 
-pub(super) fn list(visit: &Visit<'_>, found: &LookupEventsResponse) -> Markup {
+pub(super) fn list(visit: &Visit<'_>, found: &LookupEventsResponse) -> Html {
     let empty =
         if found.next_page_token.is_empty() { "No record was found." } else { "Nothing so far. The search goes on." };
     html! {
@@ -77,7 +77,7 @@ fn is_dry_run(record: &Value) -> bool {
     record["requestParameters"]["validateOnly"] == true
 }
 
-fn row(record: &AuditRecord) -> Markup {
+fn row(record: &AuditRecord) -> Html {
     let parsed = parse(record);
     let text = |pointer: &str| parsed.pointer(pointer).and_then(Value::as_str).unwrap_or_default();
     let caller = ["/userIdentity/arn", "/userIdentity/origin", "/userIdentity/type"].map(text);

@@ -1,7 +1,7 @@
 //! The map of one bus: its rules, and their targets with the state of their deliveries.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{DescribeDeliveryRequest, TargetDelivery};
 use bascule_api::status::Refusal;
@@ -54,7 +54,7 @@ pub(super) async fn deliveries(visit: &Visit<'_>, bus: &str, rule: &str) -> Resu
     Ok(visit.call(request).await?.targets)
 }
 
-async fn map(visit: &Visit<'_>, bus: &str) -> Result<Markup, Refusal> {
+async fn map(visit: &Visit<'_>, bus: &str) -> Result<Html, Refusal> {
     let request = ListRulesRequest {
         event_bus_name: bus.to_owned(),
         name_prefix: visit.param("prefix"),
@@ -90,7 +90,7 @@ async fn map(visit: &Visit<'_>, bus: &str) -> Result<Markup, Refusal> {
     })
 }
 
-fn rule_card(bus: &str, rule: &Rule) -> Markup {
+fn rule_card(bus: &str, rule: &Rule) -> Html {
     let selection = if rule.event_pattern.is_empty() { &rule.schedule_expression } else { &rule.event_pattern };
     let shown: String = selection.chars().take(PATTERN_SHOWN_CHARS).collect();
     html! {
@@ -103,7 +103,7 @@ fn rule_card(bus: &str, rule: &Rule) -> Markup {
     }
 }
 
-pub(super) fn target_card(bus: &str, rule: &str, it: &TargetDelivery) -> Markup {
+pub(super) fn target_card(bus: &str, rule: &str, it: &TargetDelivery) -> Html {
     html! {
         .card {
             span.muted { "Target " }

@@ -1,7 +1,7 @@
 //! The list of buses, each with its traffic.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{EventBus, ListEventBusesRequest};
@@ -62,7 +62,7 @@ impl Buses {
         (self.troubled().count(), uncounted.count())
     }
 
-    pub(super) fn needing_attention(&self) -> Markup {
+    pub(super) fn needing_attention(&self) -> Html {
         html! {
             @if self.troubled().next().is_some() {
                 h2 { "Buses that need attention" }
@@ -83,7 +83,7 @@ fn problems(metrics: &Metrics) -> [(u64, &'static str, &'static str); 4] {
     ]
 }
 
-fn row((bus, metrics): &(EventBus, Result<Metrics, Refusal>)) -> Markup {
+fn row((bus, metrics): &(EventBus, Result<Metrics, Refusal>)) -> Html {
     html! {
         td {
             a href=(links::bus(&bus.name)) { (bus.name) }
@@ -122,7 +122,7 @@ pub(super) async fn names(visit: &Visit<'_>) -> Result<Vec<String>, Refusal> {
 }
 
 /// Links to this page for other buses.
-pub(super) fn shortcuts(visit: &Visit<'_>, names: &[String]) -> Markup {
+pub(super) fn shortcuts(visit: &Visit<'_>, names: &[String]) -> Html {
     html! {
         @if names.len() > 1 {
             nav.tabs aria-label="Buses" {

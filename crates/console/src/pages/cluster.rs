@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{DescribeClusterRequest, DescribeClusterResponse, Group, NodeSight, NodeState};
 use bascule_api::problems::{self, archive_gap};
@@ -28,7 +28,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Cluster", body))
 }
 
-fn health(status: &DescribeClusterResponse) -> Markup {
+fn health(status: &DescribeClusterResponse) -> Html {
     let problems = problems::find(status);
     let zones: BTreeSet<_> = status.nodes.iter().filter_map(|it| Some(&it.node.as_ref()?.zone)).collect();
     html! {
@@ -53,7 +53,7 @@ fn health(status: &DescribeClusterResponse) -> Markup {
     }
 }
 
-fn nodes(status: &DescribeClusterResponse) -> Markup {
+fn nodes(status: &DescribeClusterResponse) -> Html {
     let mut nodes: Vec<&NodeSight> = status.nodes.iter().collect();
     nodes.sort_by_key(|it| it.node.as_ref().map(|node| (node.zone.clone(), node.id)));
     let rows = nodes.into_iter().map(|sight| {
@@ -86,7 +86,7 @@ fn nodes(status: &DescribeClusterResponse) -> Markup {
     parts::table(&headings, rows, "This node runs alone, without a listener for peers.")
 }
 
-fn group(group: &Group) -> Markup {
+fn group(group: &Group) -> Html {
     html! {
         td { (group.name) }
         td { @if group.leader_node_id == 0 { span.badge.bad { "none" } } @else { "node " (group.leader_node_id) } }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use bascule_api::status::Refusal;
@@ -31,7 +31,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
 }
 
 /// Shows which of the first buses have dead letters.
-async fn by_bus(visit: &Visit<'_>, names: &[String]) -> Markup {
+async fn by_bus(visit: &Visit<'_>, names: &[String]) -> Html {
     let checked = &names[..names.len().min(DETAILED_PAGE_ROWS as usize)];
     let list = |bus: &String| {
         visit.call(ListDeadLettersRequest { event_bus_name: bus.clone(), omit_event: true, ..Default::default() })
@@ -52,7 +52,7 @@ async fn by_bus(visit: &Visit<'_>, names: &[String]) -> Markup {
     }
 }
 
-async fn causes(visit: &Visit<'_>, bus: &str) -> Markup {
+async fn causes(visit: &Visit<'_>, bus: &str) -> Html {
     parts::section(&format!("Causes on {bus}"), read(visit).await, |(letters, next_page_token)| {
         let total = format::counted(letters.len() as u64, "dead letter");
         html! {
@@ -103,7 +103,7 @@ fn by_cause(letters: Vec<DeadLetter>) -> Vec<Vec<DeadLetter>> {
     groups
 }
 
-fn group(bus: &str, letters: &[DeadLetter]) -> Markup {
+fn group(bus: &str, letters: &[DeadLetter]) -> Html {
     let (Some(newest), Some(oldest)) = (letters.first(), letters.last()) else { return html! {} };
     let rule = format::name_of(&newest.rule_arn);
     let targets: BTreeSet<&str> = letters.iter().map(|it| it.target_id.as_str()).collect();

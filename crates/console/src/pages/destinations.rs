@@ -1,6 +1,6 @@
 //! API destinations, service destinations, and the connections with which they log in.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -55,17 +55,17 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Destinations", body))
 }
 
-fn connection_link(arn: &str) -> Markup {
+fn connection_link(arn: &str) -> Html {
     let name = arn.split('/').nth(1).unwrap_or_default();
     let found = url("/destinations", &[("show", "connections"), ("prefix", name)]);
     html! { @if !name.is_empty() { a href=(found) { (name) } } }
 }
 
-fn request(it: &ApiDestination) -> Markup {
+fn request(it: &ApiDestination) -> Html {
     html! { code { (format::words(it.http_method()).to_uppercase()) " " (it.invocation_endpoint) } }
 }
 
-fn api(it: &ApiDestination) -> Markup {
+fn api(it: &ApiDestination) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::named("/destination", &it.name)), &it.description))
         td { (parts::badge(it.state())) }
@@ -74,7 +74,7 @@ fn api(it: &ApiDestination) -> Markup {
     }
 }
 
-fn service(it: &ServiceDestination) -> Markup {
+fn service(it: &ServiceDestination) -> Html {
     let places = [&it.topic, &it.subject, &it.exchange, &it.routing_key];
     html! {
         (lists::name_cell(&it.name, None, &it.description))
@@ -84,7 +84,7 @@ fn service(it: &ServiceDestination) -> Markup {
     }
 }
 
-fn connection(it: &Connection) -> Markup {
+fn connection(it: &Connection) -> Html {
     let login = match it.authorization.as_ref().map(|it| it.authorization_type()).unwrap_or_default() {
         AuthorizationType::Unspecified => String::new(),
         AuthorizationType::ApiKey => "API key".to_owned(),

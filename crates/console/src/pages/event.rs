@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
@@ -109,7 +109,7 @@ fn not_found(searched: usize, gaps: &BTreeSet<String>) -> String {
     format!("{text} Buses searched: {searched}. Choose its bus to learn more.")
 }
 
-fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> Markup {
+fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> Html {
     let origin = arrival.origin.clone().unwrap_or_default();
     html! {
         li.(if arrival.error_code.is_empty() { "accent" } else { "bad" }) {
@@ -126,7 +126,7 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> M
     }
 }
 
-fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Markup {
+fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Html {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let (path, group) =
         (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), bus.strip_prefix(GROUP_PREFIX));
@@ -165,11 +165,11 @@ fn is_news(event: &ExplainEventResponse, diagnosis: &Diagnosis) -> bool {
     !is_plain && next_steps::main_diagnosis(event) != Some(diagnosis)
 }
 
-fn explanation(diagnosis: &Diagnosis) -> Markup {
+fn explanation(diagnosis: &Diagnosis) -> Html {
     html! { p { (parts::prose(&diagnosis.summary)) " " (parts::prose(&diagnosis.advice)) } }
 }
 
-pub(super) fn attempts(delivery: &ExplainedDelivery) -> Markup {
+pub(super) fn attempts(delivery: &ExplainedDelivery) -> Html {
     // Attempts that do not count, such as denied ones, repeat with the same number.
     let repeats = delivery
         .attempts
@@ -196,7 +196,7 @@ pub(super) fn attempts(delivery: &ExplainedDelivery) -> Markup {
     }
 }
 
-fn missed(bus: &str, event: &ExplainEventResponse, rule: &MissedRule) -> Markup {
+fn missed(bus: &str, event: &ExplainEventResponse, rule: &MissedRule) -> Html {
     let diagnosis = rule.diagnosis.clone().unwrap_or_default();
     let rows = rule.mismatches.iter().map(|it| {
         html! { td { code { (it.path) } } td { code { (it.expected) } } td { code { (it.found) } } }

@@ -1,6 +1,6 @@
 //! Searches the recent events of a bus.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::field_search::pattern_of;
 use bascule_api::status::Refusal;
@@ -70,7 +70,7 @@ async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
     visit.call(request).await
 }
 
-pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -> Markup {
+pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -> Html {
     let rows = found.events.iter().map(|event| {
         html! {
             td { (parts::time(event.received_time.as_ref())) }
@@ -95,7 +95,7 @@ pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -
 }
 
 /// Says what the history lacks.
-pub(super) fn coverage(coverage: Option<&HistoryCoverage>) -> Markup {
+pub(super) fn coverage(coverage: Option<&HistoryCoverage>) -> Html {
     let HistoryCoverage { complete_since_time, gaps } = coverage.cloned().unwrap_or_default();
     html! {
         (parts::notes(&gaps))

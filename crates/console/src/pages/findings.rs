@@ -1,6 +1,6 @@
 //! What the analysis of policies and the security detectors have found.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::iam::v1::{AccessFinding, FindingType, ListFindingsRequest};
 use bascule_api::status::Refusal;
@@ -57,7 +57,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Findings", html! { (tabs) (list) }).below("Access", "/access".to_owned()))
 }
 
-fn row(finding: &AccessFinding) -> Markup {
+fn row(finding: &AccessFinding) -> Html {
     html! {
         td { span.badge.warning { (finding.code) } @if finding.undecided { " " span.badge.plain { "undecided" } } }
         td { (finding.subject) p.muted { (parts::prose(&finding.place)) } }

@@ -1,6 +1,6 @@
 //! The quarantined events of a bus and the failed runs of a group of schedules, one by one.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{DeadLetter, ListDeadLettersRequest};
 use bascule_api::status::Refusal;
@@ -39,7 +39,7 @@ pub(super) async fn read(
 }
 
 /// `buttons` are those for all rows.
-fn list(visit: &Visit<'_>, buttons: &Markup, headings: &[&str], rows: Vec<Markup>, next: &str, none: &str) -> Markup {
+fn list(visit: &Visit<'_>, buttons: &Html, headings: &[&str], rows: Vec<Html>, next: &str, none: &str) -> Html {
     let is_whole = next.is_empty() && visit.page_token().is_empty();
     html! {
         @if !(is_whole && rows.is_empty()) { p.buttons { (buttons) } }

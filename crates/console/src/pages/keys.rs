@@ -1,7 +1,7 @@
 //! The customer-managed encryption keys, and what depends on each.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -34,7 +34,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Encryption keys", html! { (search) (list) }))
 }
 
-fn row((key, described): (&EncryptionKey, Result<DescribeEncryptionKeyResponse, Refusal>)) -> Markup {
+fn row((key, described): (&EncryptionKey, Result<DescribeEncryptionKeyResponse, Refusal>)) -> Html {
     html! {
         td { (key.name) p.muted { (key.description) } }
         td { (parts::badge(key.state())) p { (parts::prose(&key.state_reason)) } }

@@ -1,6 +1,6 @@
 //! What the lists of resources have in common.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_ingress::signed::ApiRequest;
@@ -10,10 +10,10 @@ use crate::limits::COUNTING_LIMIT_CALLS;
 use crate::visit::Visit;
 
 /// The rows of one page, and the token of the next.
-pub(super) type Rows = Result<(Vec<Markup>, String), Refusal>;
+pub(super) type Rows = Result<(Vec<Html>, String), Refusal>;
 
 /// A search by name, and a page of the list. `none` is what to say if the account has no such resource.
-pub(super) fn searchable(visit: &Visit<'_>, headings: &[&str], rows: Rows, none: &str) -> Markup {
+pub(super) fn searchable(visit: &Visit<'_>, headings: &[&str], rows: Rows, none: &str) -> Html {
     let (rows, next_page_token) = match rows {
         Ok(page) => page,
         Err(refusal) => return parts::refusal(&refusal),
@@ -34,7 +34,7 @@ pub(super) fn searchable(visit: &Visit<'_>, headings: &[&str], rows: Rows, none:
 }
 
 /// The first cell of a row.
-pub(super) fn name_cell(name: &str, url: Option<String>, description: &str) -> Markup {
+pub(super) fn name_cell(name: &str, url: Option<String>, description: &str) -> Html {
     html! {
         td {
             @if let Some(url) = url { a href=(url) { (name) } } @else { (name) }

@@ -1,6 +1,6 @@
 //! The totals and plots of the account, a bus or a rule.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
@@ -72,7 +72,7 @@ impl Metrics {
         self.response.results.iter().any(|result| result.is_partial)
     }
 
-    fn plot(&self, title: &str, factor: f64, lines: &[(&'static str, &'static str, &str)]) -> Markup {
+    fn plot(&self, title: &str, factor: f64, lines: &[(&'static str, &'static str, &str)]) -> Html {
         let series = |&(label, tone, name): &(&'static str, &'static str, &str)| Series {
             label,
             tone,
@@ -81,7 +81,7 @@ impl Metrics {
         plot(title, self.axis, &lines.iter().map(series).collect::<Vec<_>>())
     }
 
-    fn render(&self) -> Markup {
+    fn render(&self) -> Html {
         let per_minute = 60.0 / self.axis.period as f64;
         let arrivals: &[_] = match self.is_of_rule {
             true => &[("Matched", "accent", MATCHED)],
@@ -108,7 +108,7 @@ impl Metrics {
     }
 }
 
-pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str) -> Markup {
+pub(super) async fn section(visit: &Visit<'_>, bus: &str, rule: &str) -> Html {
     let ranges = forms::tabs(visit, "Time range", "range", &RANGES.map(|(value, label, ..)| (value, label)));
     parts::section("Traffic", Metrics::read(visit, bus, rule).await, |metrics| html! { (ranges) (metrics.render()) })
 }

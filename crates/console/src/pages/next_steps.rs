@@ -1,6 +1,6 @@
 //! Offers the actions that mend what a diagnosis has found.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::v1::{
     Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainEventResponse, ExplainedDelivery, MissedRule,
@@ -34,7 +34,7 @@ pub(super) fn main_diagnosis(event: &ExplainEventResponse) -> Option<&Diagnosis>
     main_delivery(event).map_or_else(|| main_missed_rule(event)?.diagnosis.as_ref(), |it| it.diagnosis.as_ref())
 }
 
-pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Markup {
+pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Html {
     let outcome = event.diagnosis.as_ref().map(Diagnosis::outcome).unwrap_or_default();
     let fields = [("bus", bus), ("event", &event.event_id)];
     html! {
@@ -52,7 +52,7 @@ pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Markup {
     }
 }
 
-pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery) -> Markup {
+pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery) -> Html {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let (path, arn) = (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), &delivery.target_arn);
     let action = |label, name| path.action(label, name, event);
@@ -89,7 +89,7 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
     }
 }
 
-pub(super) fn for_run(group: &str, run: &ExplainEventResponse) -> Markup {
+pub(super) fn for_run(group: &str, run: &ExplainEventResponse) -> Html {
     let owner = format!("{}{group}", links::GROUP_PREFIX);
     html! {
         @if let Some(delivery) = main_delivery(run) { (redrive("Redrive this run", &owner, &run.event_id, delivery)) }
@@ -102,7 +102,7 @@ fn is_in_queue(delivery: &ExplainedDelivery) -> bool {
 }
 
 /// Empty if the delivery left no dead letter. The `owner` is its bus or its group of schedules.
-fn redrive(label: &str, owner: &str, event: &str, delivery: &ExplainedDelivery) -> Markup {
+fn redrive(label: &str, owner: &str, event: &str, delivery: &ExplainedDelivery) -> Html {
     html! {
         @if is_in_queue(delivery) {
             (links::action(label, "redrive-queue", &[("queue", &delivery.dead_letter_arn), ("event", event)]))
@@ -112,7 +112,7 @@ fn redrive(label: &str, owner: &str, event: &str, delivery: &ExplainedDelivery) 
     }
 }
 
-pub(super) fn for_missed_rule(bus: &str, event: &str, rule: &MissedRule) -> Markup {
+pub(super) fn for_missed_rule(bus: &str, event: &str, rule: &MissedRule) -> Html {
     let fields = [("bus", rule.event_bus_name.as_str()), ("rule", &rule.rule_name), ("event", event)];
     match rule.diagnosis.as_ref().map(Diagnosis::reason).unwrap_or_default() {
         Reason::OtherBusMatches => {

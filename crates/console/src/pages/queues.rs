@@ -1,6 +1,6 @@
 //! Queues with their depth, and one queue with its settings and moves.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -36,7 +36,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Queues", body))
 }
 
-fn row(queue: &Queue, counts: Option<&QueueCounts>) -> Markup {
+fn row(queue: &Queue, counts: Option<&QueueCounts>) -> Html {
     let it = counts.cloned().unwrap_or_default();
     html! {
         (lists::name_cell(&queue.name, Some(links::named("/queue", &queue.name)), ""))
@@ -76,7 +76,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new(format!("Queue `{name}`"), body).below("Queues", "/queues".to_owned()))
 }
 
-fn described(it: &DescribeQueueResponse) -> Markup {
+fn described(it: &DescribeQueueResponse) -> Html {
     let queue = it.queue.clone().unwrap_or_default();
     let depths = [
         ("Visible", it.visible_message_count),
@@ -109,7 +109,7 @@ fn described(it: &DescribeQueueResponse) -> Markup {
     }
 }
 
-fn move_row(queue: &str, it: &MessageMoveTask) -> Markup {
+fn move_row(queue: &str, it: &MessageMoveTask) -> Html {
     html! {
         td { (parts::time(it.start_time.as_ref())) }
         td { (parts::badge(it.status())) p { (parts::prose(&it.reason)) } }

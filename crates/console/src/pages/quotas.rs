@@ -1,6 +1,6 @@
 //! What the account uses, beside its quotas.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{AccountUsage, DescribeQuotaUsageRequest, DescribeQuotasRequest};
 use bascule_api::status::Refusal;
@@ -38,7 +38,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
 }
 
 /// How much of a limit is used. A limit of 0 means unlimited.
-fn share(used: u64, limit: u64) -> Markup {
+fn share(used: u64, limit: u64) -> Html {
     let percent = (u128::from(used) * 100).checked_div(limit.into());
     html! {
         @if let Some(percent) = percent {
@@ -50,7 +50,7 @@ fn share(used: u64, limit: u64) -> Markup {
     }
 }
 
-fn row(label: &str, used: u64, limit: u64, unit: fn(u64) -> String) -> Markup {
+fn row(label: &str, used: u64, limit: u64, unit: fn(u64) -> String) -> Html {
     html! {
         td { (label) }
         td.number { (unit(used)) }
@@ -59,7 +59,7 @@ fn row(label: &str, used: u64, limit: u64, unit: fn(u64) -> String) -> Markup {
     }
 }
 
-fn own(it: &AccountUsage) -> Markup {
+fn own(it: &AccountUsage) -> Html {
     let quotas = it.quotas.unwrap_or_default();
     let mut rows = vec![
         row("Stored bytes", it.stored_bytes, quotas.stored_bytes, size::format),
@@ -88,7 +88,7 @@ fn own(it: &AccountUsage) -> Markup {
 }
 
 /// The API returns all accounts at once, so the token of a page is its first account.
-fn accounts(visit: &Visit<'_>, all: &[AccountUsage]) -> Markup {
+fn accounts(visit: &Visit<'_>, all: &[AccountUsage]) -> Html {
     let first = visit.page_token();
     let mut rest = all.iter().filter(|it| it.account_id >= first);
     let rows = rest.by_ref().take(PAGE_ROWS as usize).map(|it| {
@@ -107,7 +107,7 @@ fn accounts(visit: &Visit<'_>, all: &[AccountUsage]) -> Markup {
     html! { (table) (visit.pager(rest.next().map_or("", |it| &it.account_id))) }
 }
 
-async fn resources(visit: &Visit<'_>) -> Result<Markup, Refusal> {
+async fn resources(visit: &Visit<'_>) -> Result<Html, Refusal> {
     let quotas = visit.call(DescribeQuotasRequest::default()).await?.quotas.unwrap_or_default();
     macro_rules! count {
         ($request:ident, $field:ident) => {{

@@ -1,7 +1,7 @@
 //! The links to other regions, and the acceptances of their events.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -14,7 +14,7 @@ use crate::visit::Visit;
 
 const HEADINGS: [&str; 5] = ["Region", "State", "Health", "Last contact", "Actions"];
 
-pub(super) async fn sections(visit: &Visit<'_>) -> Markup {
+pub(super) async fn sections(visit: &Visit<'_>) -> Html {
     let (outgoing, incoming) = tokio::join!(outgoing(visit), incoming(visit));
     html! {
         (parts::section("Links to other regions", outgoing, |table| table))
@@ -22,7 +22,7 @@ pub(super) async fn sections(visit: &Visit<'_>) -> Markup {
     }
 }
 
-async fn outgoing(visit: &Visit<'_>) -> Result<Markup, Refusal> {
+async fn outgoing(visit: &Visit<'_>) -> Result<Html, Refusal> {
     let list = visit.call(ListRegionLinksRequest::default()).await?;
     let rows = list.region_links.iter().map(|it| async {
         let status = visit.call(GetRegionLinkStatusRequest { name: it.name.clone() }).await;
@@ -31,7 +31,7 @@ async fn outgoing(visit: &Visit<'_>) -> Result<Markup, Refusal> {
     Ok(table(join_all(rows).await, &list.next_page_token, "There are no links. See `bascule region link create`."))
 }
 
-async fn incoming(visit: &Visit<'_>) -> Result<Markup, Refusal> {
+async fn incoming(visit: &Visit<'_>) -> Result<Html, Refusal> {
     let list = visit.call(ListRegionAcceptancesRequest::default()).await?;
     let rows = list.region_acceptances.iter().map(|it| async {
         let status = visit.call(GetRegionAcceptanceStatusRequest { name: it.name.clone() }).await;
@@ -40,7 +40,7 @@ async fn incoming(visit: &Visit<'_>) -> Result<Markup, Refusal> {
     Ok(table(join_all(rows).await, &list.next_page_token, "No region may send events to this one."))
 }
 
-fn table(rows: Vec<Markup>, next_page_token: &str, empty: &str) -> Markup {
+fn table(rows: Vec<Html>, next_page_token: &str, empty: &str) -> Html {
     html! {
         (parts::table(&HEADINGS, rows, empty))
         @if !next_page_token.is_empty() {
@@ -54,7 +54,7 @@ fn row(
     direction: &str,
     (state, is_paused): (RegionLinkState, bool),
     status: Result<RegionLinkStatus, Refusal>,
-) -> Markup {
+) -> Html {
     let (label, action) = if is_paused { ("Resume", "resume-link") } else { ("Pause", "pause-link") };
     html! {
         td { (region) }

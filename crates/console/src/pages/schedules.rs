@@ -1,6 +1,6 @@
 //! Schedules, their groups, and one schedule with its next and last runs.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
@@ -46,7 +46,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     })
 }
 
-fn group_row(it: &ScheduleGroup) -> Markup {
+fn group_row(it: &ScheduleGroup) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(url("/schedules", &[("group", &it.name)])), &it.description))
         td { (parts::badge(it.state())) }
@@ -55,11 +55,11 @@ fn group_row(it: &ScheduleGroup) -> Markup {
     }
 }
 
-fn when(it: &Schedule) -> Markup {
+fn when(it: &Schedule) -> Html {
     html! { code { (it.schedule_expression) } " " span.muted { (it.schedule_expression_timezone) } }
 }
 
-fn row(it: &Schedule) -> Markup {
+fn row(it: &Schedule) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::schedule(&it.group_name, &it.name)), &it.description))
         td { (it.group_name) }
@@ -69,7 +69,7 @@ fn row(it: &Schedule) -> Markup {
     }
 }
 
-fn last_runs(place: &str, found: &SearchEventsResponse) -> Markup {
+fn last_runs(place: &str, found: &SearchEventsResponse) -> Html {
     let rows = found.events.iter().map(|run| {
         html! {
             td { (parts::time(run.received_time.as_ref())) }

@@ -1,6 +1,6 @@
 //! Registries, their schemas, and the versions of one schema.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{DescribeSchemaRequest, ListRegistriesRequest, ListSchemaVersionsRequest, ListSchemasRequest};
@@ -45,7 +45,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new(format!("Registry `{registry}`"), body).below("Schemas", "/schemas".to_owned()))
 }
 
-async fn registries(visit: &Visit<'_>) -> Markup {
+async fn registries(visit: &Visit<'_>) -> Html {
     let request = ListRegistriesRequest { page_size: PAGE_ROWS, page_token: visit.page_token(), ..Default::default() };
     parts::section("Registries", visit.call(request).await, |response| {
         let rows = response.registries.iter().map(|it| {

@@ -1,7 +1,7 @@
 //! One target: its health, its blocked keys and its recent attempts.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::{
     CheckTargetHealthRequest, CheckTargetHealthResponse, ListBlockedKeysRequest, ListBlockedKeysResponse,
@@ -58,7 +58,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(page.below(&bus, links::bus(&bus)).below(&rule, links::rule(&bus, &rule)))
 }
 
-fn blocked_keys(path: &TargetPath, blocked: &ListBlockedKeysResponse) -> Markup {
+fn blocked_keys(path: &TargetPath, blocked: &ListBlockedKeysResponse) -> Html {
     let rows = blocked.keys.iter().map(|key| {
         html! {
             td { @if key.ordering_key.is_empty() { span.muted { "not readable" } } @else { (key.ordering_key) } }
@@ -81,7 +81,7 @@ fn blocked_keys(path: &TargetPath, blocked: &ListBlockedKeysResponse) -> Markup 
     }
 }
 
-fn checks(health: &CheckTargetHealthResponse) -> Markup {
+fn checks(health: &CheckTargetHealthResponse) -> Html {
     let delivery = health.delivery.clone().unwrap_or_default();
     let rows = health.checks.iter().map(|check| {
         html! { td { (check.name) } td { (parts::badge(check.status())) } td { (parts::prose(&check.message)) } }
@@ -102,7 +102,7 @@ fn checks(health: &CheckTargetHealthResponse) -> Markup {
 }
 
 /// The history is searched by bus, so this takes the rule's events from one page of the bus's.
-async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Markup, Refusal> {
+async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal> {
     let outcomes = UNDELIVERED.into_iter().filter(|_| visit.param("show") == "undelivered").map(i32::from).collect();
     let (event_bus_name, page_token) = (path.bus.clone(), visit.page_token());
     let found = visit.call(SearchEventsRequest { event_bus_name, outcomes, page_token, ..Default::default() }).await?;
@@ -135,7 +135,7 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Markup, Refusa
     })
 }
 
-fn card(path: &TargetPath, event: &RecentEvent, delivery: &ExplainedDelivery) -> Markup {
+fn card(path: &TargetPath, event: &RecentEvent, delivery: &ExplainedDelivery) -> Html {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     html! {
         .card {

@@ -4,7 +4,7 @@
 //! less that of its buses. So it is approximate, is missing with more than 20 buses, and names no schedule.
 
 use futures_util::future::join_all;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::admin::v1::DescribeClusterRequest;
 use bascule_api::problems::{self, archive_gap};
@@ -32,11 +32,11 @@ const BACKLOG_MS: u64 = 40_000;
 /// The result of some checks.
 #[derive(Default)]
 pub(super) struct Trouble {
-    bad: Vec<Markup>,
-    warnings: Vec<Markup>,
+    bad: Vec<Html>,
+    warnings: Vec<Html>,
     /// What was checked in full, and is in order.
     fine: Vec<&'static str>,
-    unchecked: Vec<Markup>,
+    unchecked: Vec<Html>,
     /// Facts that are no problem.
     notes: Vec<String>,
 }
@@ -81,7 +81,7 @@ impl Trouble {
         })
     }
 
-    pub(super) fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         let fine = html! { "No problem was found in: " (self.fine.join(", ")) "." };
         html! {
             @if self.is_calm() { p.notice.good { (fine) } }
@@ -107,7 +107,7 @@ async fn nodes(visit: &Visit<'_>) -> Result<Trouble, Refusal> {
 }
 
 /// The first rows, and how many more there are.
-fn first(mut rows: Vec<Markup>, what: &str) -> Vec<Markup> {
+fn first(mut rows: Vec<Html>, what: &str) -> Vec<Html> {
     let more = rows.len().saturating_sub(TROUBLE_LIMIT_ROWS) as u64;
     rows.truncate(TROUBLE_LIMIT_ROWS);
     rows.extend((more > 0).then(|| html! { "And " (format::count(more)) " more " (parts::prose(what)) }));

@@ -1,6 +1,6 @@
 //! Validators, and one validator with its settings.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{ListValidatorsRequest, Validator};
@@ -24,12 +24,12 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Validators", body))
 }
 
-fn checks(it: &Validator) -> Markup {
+fn checks(it: &Validator) -> Html {
     let part = |noun: &str, value: &str| html! { @if value == "*" { "any " (noun) } @else { code { (value) } } };
     html! { (part("source", &it.source)) ", " (part("detail type", &it.detail_type)) }
 }
 
-fn schema(it: &Validator) -> Markup {
+fn schema(it: &Validator) -> Html {
     html! {
         @if it.schema_arn.is_empty() { "none, so every event is invalid" } @else {
             (links::resource(&it.arn, &it.schema_arn))
@@ -39,7 +39,7 @@ fn schema(it: &Validator) -> Markup {
     }
 }
 
-fn row(it: &Validator) -> Markup {
+fn row(it: &Validator) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::named("/validator", &it.name)), &it.description))
         td { (parts::badge(it.mode())) }

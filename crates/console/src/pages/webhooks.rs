@@ -1,6 +1,6 @@
 //! Webhook sources, and one source with its settings.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{ListWebhookSourcesRequest, WebhookSource};
@@ -25,11 +25,11 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Webhook sources", body))
 }
 
-fn state(it: &WebhookSource) -> Markup {
+fn state(it: &WebhookSource) -> Html {
     html! { @if it.paused { span.badge.warning { "paused" } } @else { span.badge.good { "active" } } }
 }
 
-fn row(it: &WebhookSource) -> Markup {
+fn row(it: &WebhookSource) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::named("/webhook", &it.name)), &it.description))
         td { (state(it)) }

@@ -38,7 +38,7 @@ pub fn render(sources: &ConfigSources, form: ConfigFormat) -> Result<String, Inv
         .filter_map(|key| match (values.get(key.name), key.default) {
             (Some((value, source)), _) => {
                 let layer = layer(source);
-                let source = Some(source.to_string()).filter(|_| layer != "default");
+                let source = (layer != "default").then_some(source.to_string());
                 Some(EffectiveValue { name: key.name, value: value.clone(), layer, source })
             }
             (None, KeyDefault::Value(text)) => {

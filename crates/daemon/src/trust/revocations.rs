@@ -219,7 +219,7 @@ impl RevocationEnforcer {
                 Ok(Some(compared)) => {
                     let passed = self.replicate(&compared.waiting).await;
                     let failure = passed.err().or(compared.failure);
-                    settled = Some(compared.settled).filter(|_| failure.is_none());
+                    settled = failure.is_none().then_some(compared.settled);
                     failure
                 }
                 Err(error) => Some(error.chain()),

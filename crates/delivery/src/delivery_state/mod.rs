@@ -52,7 +52,7 @@ struct WindowEvent {
     /// Since when it does. The time that it waited to be loaded is not the fault of its lanes.
     since: Millis,
     /// The targets of those deliveries, sorted.
-    outstanding: SmallVec<[Uid; 2]>,
+    outstanding: SmallVec<Uid, 2>,
 }
 
 /// The delivery state of one group for one term.
@@ -155,7 +155,7 @@ impl GroupDeliveryState {
     /// Fails with [`LaneFull`] if a lane is full, which would violate invariant DL-1. The caller must then stop
     /// committing, or the delivery would be skipped.
     pub fn event(&mut self, sequence: Sequence, accepted: Millis, targets: &[LaneTarget]) -> Result<(), LaneFull> {
-        let mut outstanding = SmallVec::<[Uid; 2]>::with_capacity(targets.len());
+        let mut outstanding = SmallVec::<Uid, 2>::with_capacity(targets.len());
         for target in targets {
             let lane_state = self.lane_states.get_or_create(*target);
             lane_state.retarget(*target);

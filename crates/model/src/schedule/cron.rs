@@ -1,7 +1,7 @@
 //! Cron expressions with EventBridge's six fields: minutes, hours, day of month, month, day of week, year.
 
 use jiff::civil::{Date, Weekday};
-use jiff::tz::TimeZone;
+use jiff::tz::Offset;
 
 use super::field::{CronField, CronValues};
 use crate::time::Millis;
@@ -76,7 +76,7 @@ impl Cron {
 
     pub(super) fn next_after(&self, after: Millis) -> Option<Millis> {
         let start = i64::try_from(after.0 / 60_000).ok()?.checked_add(1)?;
-        let start = jiff::Timestamp::from_second(start.checked_mul(60)?).ok()?.to_zoned(TimeZone::UTC).datetime();
+        let start = Offset::UTC.to_datetime(jiff::Timestamp::from_second(start.checked_mul(60)?).ok()?);
         let year_of = |date: Date| u16::try_from(date.year()).ok();
         let (mut year, mut month, mut day) = (year_of(start.date())?, start.month(), start.day());
         let (hour, minute) = (clock(start.hour())?, clock(start.minute())?);
@@ -209,6 +209,6 @@ fn clock(value: i8) -> Option<u16> {
 
 fn at(date: Date, hour: u16, minute: u16) -> Option<Millis> {
     let time = date.at(i8::try_from(hour).ok()?, i8::try_from(minute).ok()?, 0, 0);
-    let stamp = time.to_zoned(TimeZone::UTC).ok()?.timestamp();
+    let stamp = Offset::UTC.to_timestamp(time).ok()?;
     u64::try_from(stamp.as_millisecond()).ok().map(Millis)
 }

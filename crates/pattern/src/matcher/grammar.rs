@@ -62,7 +62,7 @@ pub fn read(
             read.blocks += 1;
             let wrong = if has_fault { bytes.fault.get(number) } else { 0 };
             // The object may end before the first invalid byte.
-            let counted = if wrong == 0 { !0 } else { (wrong & wrong.wrapping_neg()) - 1 };
+            let counted = if wrong == 0 { !0 } else { wrong.isolate_lowest_one() - 1 };
             levels.follow(bytes, number, (outline.open | outline.close) & counted)?;
             if wrong != 0 || levels.is_closed {
                 return if levels.is_closed { Ok(read) } else { Err(MalformedJson) };
@@ -119,7 +119,7 @@ fn check_literals(bytes: &mut ByteClasses, text: &[u8], (base, count): (usize, u
             let behind = text[at + 1..].iter().position(|byte| text::is_delimiter(*byte));
             known = behind.map_or(text.len(), |len| at + 1 + len);
             if !text::is_scalar(text, begin) {
-                bytes.fault.set(number, bytes.fault.get(number) | odd & odd.wrapping_neg());
+                bytes.fault.set(number, bytes.fault.get(number) | odd.isolate_lowest_one());
             }
             clear_number_bits(bytes, begin, known, (base, count));
             odd &= from(known, place);
@@ -207,7 +207,7 @@ pub fn escapes(text: &[u8], base: usize, mut escapes: u64) -> u64 {
     let mut wrong = 0;
     while escapes != 0 {
         if !text::is_escape(text, base + escapes.trailing_zeros() as usize) {
-            wrong |= escapes & escapes.wrapping_neg();
+            wrong |= escapes.isolate_lowest_one();
         }
         escapes &= escapes - 1;
     }
@@ -271,7 +271,7 @@ pub fn empty(text: &[u8], base: usize, mut close: u64) -> u64 {
     while close != 0 {
         let before = text[..base + close.trailing_zeros() as usize].iter().rfind(|byte| !is_whitespace(**byte));
         if matches!(before, Some(b'{' | b'[')) {
-            found |= close & close.wrapping_neg();
+            found |= close.isolate_lowest_one();
         }
         close &= close - 1;
     }

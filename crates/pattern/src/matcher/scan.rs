@@ -207,7 +207,7 @@ impl<'s, 't> Scan<'s, 't> {
                 (number, rest) = (number + 1, !0);
                 continue;
             }
-            let first = left & left.wrapping_neg();
+            let first = left.isolate_lowest_one();
             let at = number * BLOCK_BYTES + left.trailing_zeros() as usize;
             rest = !(left ^ (left - 1));
             if block.key & first != 0 {

@@ -73,7 +73,7 @@ pub(super) fn claim(call: &Call<'_>) -> Option<Vec<Access>> {
 
 /// A link talks only to the cluster that it is paired with, so only a new token chooses the receiver.
 pub(super) fn link(call: &Call<'_>) -> Option<Vec<Access>> {
-    let region = Some(call.request.text("name")).filter(|_| !call.only_describes())?;
+    let region = (!call.only_describes()).then_some(call.request.text("name"))?;
     let pairs = matches!(call.operation, Operation::CreateRegionLink | Operation::IssueRegionLinkToken);
     let accounts: BTreeSet<_> = call.view.every_bus().map(|bus| bus.account).collect();
     let all = accounts.into_iter().flat_map(|account| connection_users::of_account(call.view, account));

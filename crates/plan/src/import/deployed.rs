@@ -83,7 +83,7 @@ impl Deployed {
         }
         // A custom resource chooses its ID freely, and may name something in another region.
         let kind = field("ResourceType");
-        let own_id = Some(physical_id).filter(|_| kind.starts_with("AWS::") && !kind.ends_with("CustomResource"));
+        let own_id = (kind.starts_with("AWS::") && !kind.ends_with("CustomResource")).then_some(physical_id);
         match (place_of(field("StackId")).or_else(|| place_of(own_id?)), &self.place) {
             (Some((account, region)), None) => self.place = Some((account, region, origin.clone())),
             (Some((account, region)), Some(known)) if (&account, &region) != (&known.0, &known.1) => {

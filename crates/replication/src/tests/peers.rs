@@ -110,7 +110,7 @@ impl Peers for MemoryEndpoint {
             let mut parts = parts.peekable();
             let less = |breaks: usize| breaks.checked_sub(1);
             let asks = Pin::new(&mut parts).peek().await.is_none();
-            if asks || self.wire.1.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_err() {
+            if asks || self.wire.1.try_update(Ordering::SeqCst, Ordering::SeqCst, less).is_err() {
                 return self.to(peer)?.install(self.node, head, Box::pin(parts)).await;
             }
             let broken = move || PeerError::Broken { peer, why: "the wire broke".to_owned() };

@@ -97,7 +97,6 @@ impl Service {
     }
 
     /// Serves until `stop` is set, then waits up to one second for connections to close.
-    #[must_use]
     pub fn run(self, stop: Stop) -> PortFuture<'static, ()> {
         // Boxed, so that the HTTP/2 server is compiled once, in this crate.
         Box::pin(self.accept_until(stop))

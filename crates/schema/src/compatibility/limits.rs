@@ -19,7 +19,7 @@ const NUMBERS: [Limit; 4] = [
 /// Returns the limits of `wide` that a value of the case may exceed, as they are written.
 pub(super) fn unmet(case: &Case<'_>, wide: &Keywords) -> Vec<String> {
     let (limits, other): (&[Limit], _) = match case.kind {
-        Kind::Integer | Kind::Fraction => (&NUMBERS, Some("multipleOf").filter(|_| !keeps_multiple(case, wide))),
+        Kind::Integer | Kind::Fraction => (&NUMBERS, (!keeps_multiple(case, wide)).then_some("multipleOf")),
         Kind::String => (&[("minLength", Ordering::Greater), ("maxLength", Ordering::Less)], None),
         Kind::Object => (&[("minProperties", Ordering::Greater), ("maxProperties", Ordering::Less)], None),
         Kind::Array => {

@@ -49,7 +49,7 @@ pub(super) struct DetachedTarget {
 }
 
 struct FinishedTargets {
-    targets: SmallVec<[u64; 2]>,
+    targets: SmallVec<u64, 2>,
     changed: bool,
 }
 

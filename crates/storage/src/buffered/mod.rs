@@ -99,7 +99,7 @@ impl BufferedTables {
         let needed: usize = batch.changes.iter().map(|(key, row)| change_map::size(key, row.as_ref())).sum();
         // A batch above the limit is taken once it is alone.
         let add = |used: usize| (used <= self.limit_bytes.saturating_sub(needed)).then_some(used + needed);
-        while self.store.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        while self.store.used_bytes.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             match self.largest().filter(|buffer| buffer.bytes() > 0) {
                 Some(largest) => {
                     self.store.stalls.fetch_add(1, Ordering::Relaxed);

@@ -266,7 +266,7 @@ impl<'a> SubscribeLoop<'a> {
     ) -> Result<CliOutcome, Error> {
         self.page.limit_blocking();
         // A call error means that the stream is broken. After an output error it can still be closed cleanly.
-        let stream = Some(stream).filter(|_| !matches!(stop_error, Some(Error::Call(_))));
+        let stream = (!matches!(stop_error, Some(Error::Call(_)))).then_some(stream);
         tokio::select! {
             biased;
             () = stop.wait() => {}

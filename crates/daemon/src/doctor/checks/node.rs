@@ -19,7 +19,7 @@ pub fn all(node: &NodeReadings) -> Vec<CheckResult> {
     let made = matches!(node.folder.state, DataDirState::Initialized { .. });
     let owner = node.folder.access.as_ref().ok().map(|access| access.owner).filter(|_| made);
     let [grpc, admin] = &node.ports;
-    let holder = Some(node.folder.holder).filter(|_| !matches!(node.folder.state, DataDirState::Inaccessible(_)));
+    let holder = (!matches!(node.folder.state, DataDirState::Inaccessible(_))).then_some(node.folder.holder);
     let optional_port = |check, tried: &Option<_>, unset| match tried {
         Some(tried) => port(check, tried, holder),
         None => CheckResult::ok(check, unset),

@@ -414,7 +414,7 @@ impl World {
                 },
             };
             if attempted == AttemptOutcome::Accepted {
-                self.forwarded.extend(Some(start.sequence).filter(|_| self.rules.2 == Some(start.target.0)));
+                self.forwarded.extend((self.rules.2 == Some(start.target.0)).then_some(start.sequence));
                 *self.taken.entry((start.target, start.sequence)).or_default() += 1;
             }
             if let Some(dead) = self.delivery_state.report(start, attempted, self.now, random_value) {

@@ -1,7 +1,7 @@
 //! Wire format of the match stamp, which says who gets an event.
 
 use prost::Message;
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use bascule_model::id;
 
@@ -92,7 +92,8 @@ pub struct DirectTarget {
 #[must_use]
 pub fn stamp_hash(stamp: &Stamp) -> [u8; 16] {
     // This is `codec::encode` without its allocation.
-    let mut bytes: SmallVec<[u8; 128]> = smallvec![codec::VERSION; 1 + stamp.encoded_len()];
+    let mut bytes = SmallVec::<u8, 128>::new();
+    bytes.resize(1 + stamp.encoded_len(), codec::VERSION);
     stamp.encode_raw(&mut &mut bytes[1..]);
     id::hash("stamp", &[&bytes])
 }
