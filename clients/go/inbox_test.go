@@ -75,7 +75,7 @@ func TestInbox(t *testing.T) {
 	for _, line := range lines {
 		words, now := strings.Fields(line), time.Unix(0, 0)
 		limit, _ := strconv.Atoi(words[0])
-		c := inboxCase{inbox: inbox{limit: limit, prefetch: words[1] == "prefetch"}, now: now}
+		c := inboxCase{limit: limit, prefetch: words[1] == "prefetch", now: now}
 		for at, step := range words[2:] {
 			action, expected, _ := strings.Cut(step, "=")
 			verb, argument, _ := strings.Cut(action, ":")

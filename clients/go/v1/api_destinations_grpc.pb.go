@@ -52,9 +52,9 @@ type ApiDestinationsClient interface {
 	DescribeApiDestination(ctx context.Context, in *DescribeApiDestinationRequest, opts ...grpc.CallOption) (*DescribeApiDestinationResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//
-	//   - The call also needs `events:CreateApiDestination` on the connection.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// - The call also needs `events:CreateApiDestination` on the connection.
+	// - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//   destination.
 	UpdateApiDestination(ctx context.Context, in *UpdateApiDestinationRequest, opts ...grpc.CallOption) (*UpdateApiDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.
@@ -145,9 +145,9 @@ type ApiDestinationsServer interface {
 	DescribeApiDestination(context.Context, *DescribeApiDestinationRequest) (*DescribeApiDestinationResponse, error)
 	// Changes the fields that are present and leaves the others as they are.
 	//
-	//   - The call also needs `events:CreateApiDestination` on the connection.
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// - The call also needs `events:CreateApiDestination` on the connection.
+	// - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//   destination.
 	UpdateApiDestination(context.Context, *UpdateApiDestinationRequest) (*UpdateApiDestinationResponse, error)
 	// Deletes a destination. Events for targets that still use it become dead letters; the response warns about those
 	// targets.

@@ -53,11 +53,11 @@ type ConnectionsClient interface {
 	// it. The update is refused if the connection would no longer reach one of its targets in AWS. Some changes need more
 	// permissions:
 	//
-	//   - Setting or removing the policy needs `bascule:PutConnectionPolicy` on the connection.
-	//   - Setting a key needs `kms:GenerateDataKey` on the new key. If the connection has a key, every change except of the
-	//     description needs that permission on the current key.
-	//   - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
-	//     connection.
+	// - Setting or removing the policy needs `bascule:PutConnectionPolicy` on the connection.
+	// - Setting a key needs `kms:GenerateDataKey` on the new key. If the connection has a key, every change except of the
+	//   description needs that permission on the current key.
+	// - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
+	//   connection.
 	UpdateConnection(ctx context.Context, in *UpdateConnectionRequest, opts ...grpc.CallOption) (*UpdateConnectionResponse, error)
 	// Deletes a connection and its secrets. Fails with RESOURCE_IN_USE if a destination or a target uses it.
 	DeleteConnection(ctx context.Context, in *DeleteConnectionRequest, opts ...grpc.CallOption) (*DeleteConnectionResponse, error)
@@ -161,11 +161,11 @@ type ConnectionsServer interface {
 	// it. The update is refused if the connection would no longer reach one of its targets in AWS. Some changes need more
 	// permissions:
 	//
-	//   - Setting or removing the policy needs `bascule:PutConnectionPolicy` on the connection.
-	//   - Setting a key needs `kms:GenerateDataKey` on the new key. If the connection has a key, every change except of the
-	//     description needs that permission on the current key.
-	//   - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
-	//     connection.
+	// - Setting or removing the policy needs `bascule:PutConnectionPolicy` on the connection.
+	// - Setting a key needs `kms:GenerateDataKey` on the new key. If the connection has a key, every change except of the
+	//   description needs that permission on the current key.
+	// - Changing the login to a role token or a role in AWS needs `iam:PassRole` on the role of each target that uses the
+	//   connection.
 	UpdateConnection(context.Context, *UpdateConnectionRequest) (*UpdateConnectionResponse, error)
 	// Deletes a connection and its secrets. Fails with RESOURCE_IN_USE if a destination or a target uses it.
 	DeleteConnection(context.Context, *DeleteConnectionRequest) (*DeleteConnectionResponse, error)

@@ -47,11 +47,11 @@ type EventBusesClient interface {
 	DescribeEventBus(ctx context.Context, in *DescribeEventBusRequest, opts ...grpc.CallOption) (*DescribeEventBusResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The default bus can be changed too.
 	//
-	//   - The call also needs `sqs:SendMessage` on the dead-letter queue.
-	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
-	//   - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
-	//     `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
+	// - The call also needs `sqs:SendMessage` on the dead-letter queue.
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	// - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
+	// - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
+	//   `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
 	//
 	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
 	// log omits audit events that match no rule or archive.
@@ -171,11 +171,11 @@ type EventBusesServer interface {
 	DescribeEventBus(context.Context, *DescribeEventBusRequest) (*DescribeEventBusResponse, error)
 	// Changes the fields that are present and leaves the others as they are. The default bus can be changed too.
 	//
-	//   - The call also needs `sqs:SendMessage` on the dead-letter queue.
-	//   - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
-	//   - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
-	//   - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
-	//     `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
+	// - The call also needs `sqs:SendMessage` on the dead-letter queue.
+	// - With a customer-managed key, it also needs `kms:GenerateDataKey` on that key, even to remove or replace the key.
+	// - Ending the region-only setting needs `bascule:RemoveRegionOnly`.
+	// - With a delivery log, it needs `logs:PutLogEvents` on the log group. A log with event content also needs
+	//   `bascule:TailEvents`, and `kms:Decrypt` on the bus's key.
 	//
 	// To turn on the delivery log of the audit bus, the caller also needs permission to read the audit log. That delivery
 	// log omits audit events that match no rule or archive.

@@ -217,12 +217,12 @@ type PutEventsRequestEntry struct {
 	//
 	// An ordered target gets the key in these ways:
 	//
-	//   - An HTTPS endpoint, Kafka, NATS and RabbitMQ get the headers `bascule-ordering-key` and `bascule-sequence-number`.
-	//   - A gRPC service gets the fields `ordering_key` and `sequence_number`.
-	//   - A built-in queue gets the key as the default message group, and a sequence number.
-	//   - Kafka, Kinesis, and FIFO queues and topics in AWS get the key as the default record key, partition key or message
-	//     group.
-	//   - A bus, also one in a linked region, keeps the key and assigns new sequence numbers.
+	// - An HTTPS endpoint, Kafka, NATS and RabbitMQ get the headers `bascule-ordering-key` and `bascule-sequence-number`.
+	// - A gRPC service gets the fields `ordering_key` and `sequence_number`.
+	// - A built-in queue gets the key as the default message group, and a sequence number.
+	// - Kafka, Kinesis, and FIFO queues and topics in AWS get the key as the default record key, partition key or message
+	//   group.
+	// - A bus, also one in a linked region, keeps the key and assigns new sequence numbers.
 	//
 	// A target's maximum event age counts from when an event becomes the first of its key. At the latest, it counts from
 	// when the event has waited for 13 days.

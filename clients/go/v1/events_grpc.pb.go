@@ -45,13 +45,13 @@ type EventsClient interface {
 	//
 	// To retry without duplicates and without client tokens, as the client packages do:
 	//
-	//   - Give each attempt a new, random `attempt_id`.
-	//   - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
-	//     attempt, so that it stores nothing more. You can repeat this call on any node.
-	//   - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
-	//     an event id were stored.
-	//   - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
-	//     the entries after it.
+	// - Give each attempt a new, random `attempt_id`.
+	// - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
+	//   attempt, so that it stores nothing more. You can repeat this call on any node.
+	// - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
+	//   an event id were stored.
+	// - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
+	//   the entries after it.
 	//
 	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
 	// share of ids.
@@ -137,13 +137,13 @@ type EventsServer interface {
 	//
 	// To retry without duplicates and without client tokens, as the client packages do:
 	//
-	//   - Give each attempt a new, random `attempt_id`.
-	//   - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
-	//     attempt, so that it stores nothing more. You can repeat this call on any node.
-	//   - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
-	//     an event id were stored.
-	//   - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
-	//     the entries after it.
+	// - Give each attempt a new, random `attempt_id`.
+	// - If the outcome is unknown, send the same entries and id with `resolve` and `validate_only`. This closes the
+	//   attempt, so that it stores nothing more. You can repeat this call on any node.
+	// - Trust the response only if it has `resolved`, and arrives within 90 seconds of the attempt's start. Entries with
+	//   an event id were stored.
+	// - Send the other entries whose outcome was unknown again, as a new attempt. If an entry stays unknown, do not send
+	//   the entries after it.
 	//
 	// The outcome stays unknown while any shard group does not answer, and while the caller's account has used up its
 	// share of ids.

@@ -64,24 +64,24 @@ type FindingsClient interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
 	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
 	//
-	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
-	//     the last five `calls`.
-	//   - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
-	//     other accounts. Those accounts can cause it, so it has no `accessKeyId`.
-	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
-	//     detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
-	//     `undecided`. No finding has the value of a condition.
-	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
-	//     evidence has `count` and the first five `statements`.
-	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
-	//     account's unit and settings. The evidence is the call.
-	//   - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
-	//     evidence is the call, with `status`.
-	//   - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
-	//     severity is low if the key is enabled, restored or rotated. The evidence is the call.
-	//   - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
-	//     high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
-	//     evidence has `holder`, `identity`, `serialNumber` and `expires`.
+	// - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
+	//   the last five `calls`.
+	// - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
+	//   other accounts. Those accounts can cause it, so it has no `accessKeyId`.
+	// - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
+	//   detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
+	//   `undecided`. No finding has the value of a condition.
+	// - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
+	//   evidence has `count` and the first five `statements`.
+	// - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
+	//   account's unit and settings. The evidence is the call.
+	// - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
+	//   evidence is the call, with `status`.
+	// - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
+	//   severity is low if the key is enabled, restored or rotated. The evidence is the call.
+	// - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
+	//   high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
+	//   evidence has `holder`, `identity`, `serialNumber` and `expires`.
 	//
 	// A call in the evidence has `operation`, `action`, `resource`, `time`, `caller`, `accessKeyId`, `sourceIpAddress`
 	// and `requestId`. The request id leads to the call's audit record.
@@ -115,24 +115,24 @@ type FindingsClient interface {
 	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
 	// follows:
 	//
-	//   - `type` is the first of `Types`, and `resource` is the first of `Resources`.
-	//   - `severity` comes from `Severity.Label`, or else from `Normalized`.
-	//   - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
-	//     passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
-	//   - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
-	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
-	//   - The event's time is `UpdatedAt`.
+	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
+	//   passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
+	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	// - The event's time is `UpdatedAt`.
 	//
 	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
 	// `metadata.product` and the finding's `uid`. It is read as follows:
 	//
-	//   - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
-	//   - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
-	//   - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
-	//     is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
-	//   - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
-	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
-	//   - The event's time is `time`, in milliseconds or seconds.
+	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
+	//   is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
+	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	// - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(ctx context.Context, in *ImportFindingsRequest, opts ...grpc.CallOption) (*ImportFindingsResponse, error)
 }
 
@@ -239,24 +239,24 @@ type FindingsServer interface {
 	// Turns on the account's own findings, whose source is `bascule.security`. An account has at most one detector.
 	// Findings quote audit records, so this also needs `cloudtrail:LookupEvents`. The types of findings are:
 	//
-	//   - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
-	//     the last five `calls`.
-	//   - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
-	//     other accounts. Those accounts can cause it, so it has no `accessKeyId`.
-	//   - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
-	//     detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
-	//     `undecided`. No finding has the value of a condition.
-	//   - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
-	//     evidence has `count` and the first five `statements`.
-	//   - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
-	//     account's unit and settings. The evidence is the call.
-	//   - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
-	//     evidence is the call, with `status`.
-	//   - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
-	//     severity is low if the key is enabled, restored or rotated. The evidence is the call.
-	//   - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
-	//     high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
-	//     evidence has `holder`, `identity`, `serialNumber` and `expires`.
+	// - `RepeatedDenials`, of high severity. The resource is the caller. The evidence has `count`, `windowSeconds` and
+	//   the last five `calls`.
+	// - `RepeatedDenialsInOtherAccount`, of medium severity. The same for calls that were denied on the resources of
+	//   other accounts. Those accounts can cause it, so it has no `accessKeyId`.
+	// - `PublicAccess`, of high severity, or medium if the analysis cannot decide. A resource or role is public when the
+	//   detector is created, or gets a new public policy. The evidence has `message`, `example`, `conditionKeys` and
+	//   `undecided`. No finding has the value of a condition.
+	// - `IneffectiveDeny`, of medium severity. The resource is the owner of the policy, or the managed policy. The
+	//   evidence has `count` and the first five `statements`.
+	// - `PolicyChanged`, of low severity. It covers policies, trust policies, boundaries, a user's identities, and an
+	//   account's unit and settings. The evidence is the call.
+	// - `AccessKeyChanged`, of medium severity for a new key and otherwise low. The resource is the key's user. The
+	//   evidence is the call, with `status`.
+	// - `EncryptionKeyChanged`, of high severity if the key is disabled, scheduled for deletion or destroyed. The
+	//   severity is low if the key is enabled, restored or rotated. The evidence is the call.
+	// - `CertificateExpiring`, of medium severity for a client's certificate. The management account also gets it, with
+	//   high severity, for the CA and for a node's certificate that cannot be renewed. It is repeated once a day. The
+	//   evidence has `holder`, `identity`, `serialNumber` and `expires`.
 	//
 	// A call in the evidence has `operation`, `action`, `resource`, `time`, `caller`, `accessKeyId`, `sourceIpAddress`
 	// and `requestId`. The request id leads to the call's audit record.
@@ -290,24 +290,24 @@ type FindingsServer interface {
 	// A finding in the AWS Security Finding Format (ASFF) must have that format's required attributes. It is read as
 	// follows:
 	//
-	//   - `type` is the first of `Types`, and `resource` is the first of `Resources`.
-	//   - `severity` comes from `Severity.Label`, or else from `Normalized`.
-	//   - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
-	//     passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
-	//   - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
-	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
-	//   - The event's time is `UpdatedAt`.
+	// - `type` is the first of `Types`, and `resource` is the first of `Resources`.
+	// - `severity` comes from `Severity.Label`, or else from `Normalized`.
+	// - `status` is `CLOSED` if the finding is archived, resolved, suppressed, deferred or a sample, if its check
+	//   passed or was not available, or if `VerificationState` is `FALSE_POSITIVE` or `BENIGN_POSITIVE`.
+	// - `principal` is the first resource of the type `AwsIamUser` or `AwsIamRole`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`.
+	// - The event's time is `UpdatedAt`.
 	//
 	// A finding in OCSF must have `class_uid` (2001 to 2999), `activity_id`, `time`, `severity_id`, `metadata.version`,
 	// `metadata.product` and the finding's `uid`. It is read as follows:
 	//
-	//   - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
-	//   - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
-	//   - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
-	//     is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
-	//   - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
-	//   - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
-	//   - The event's time is `time`, in milliseconds or seconds.
+	// - `type` is the first of `finding_info.types`, or else the class. `resource` is the first of `resources`.
+	// - `severity` comes from `severity_id`. Fatal becomes `CRITICAL`.
+	// - `status` is `CLOSED` if the finding is closed, resolved, suppressed, archived, muted or passed, or if its verdict
+	//   is false positive, disregard, benign, test or duplicate. Evidence with such a verdict is ignored.
+	// - `principal` is `actor.user.uid` if that is an ARN. It can also be inside `evidences`.
+	// - `accessKeyId` is the first resource of the type `AwsIamAccessKey`, or else `actor.user.credential_uid`.
+	// - The event's time is `time`, in milliseconds or seconds.
 	ImportFindings(context.Context, *ImportFindingsRequest) (*ImportFindingsResponse, error)
 	mustEmbedUnimplementedFindingsServer()
 }

@@ -144,14 +144,14 @@ type CreateLogDeliverySourceRequest struct {
 	EventBusArn string `protobuf:"bytes,3,opt,name=event_bus_arn,json=eventBusArn,proto3" json:"event_bus_arn,omitempty"`
 	// The source carries the records of exactly this level. Required. The levels have these message types:
 	//
-	//   - `ERROR_LOGS`: `EVENT_INGEST_FAILURE` (refused, quarantined or not stored), `INVOCATION_THROTTLE_START`
-	//     (deliveries wait for a rate limit; at most one a second per target and shard group, without an event id),
-	//     `INVOCATION_ATTEMPT_THROTTLE`, `INVOCATION_ATTEMPT_RETRYABLE_FAILURE` (also if a policy, key or link prevented
-	//     the attempt), `INVOCATION_ATTEMPT_PERMANENT_FAILURE`, `INVOCATION_DLQ`, `INVOCATION_FAILURE` and
-	//     `LOG_RECORDS_DROPPED`.
-	//   - `INFO_LOGS`: `EVENT_INGEST_SUCCESS`, `RULE_MATCH` (for each matching rule with targets),
-	//     `NO_STANDARD_RULES_MATCHED`, `INVOCATION_START` and `INVOCATION_SUCCESS`.
-	//   - `TRACE_LOGS`: `EVENT_RECEIPT`, `RULE_MATCH_START`, `INVOCATION_ATTEMPT_START` and `INVOCATION_ATTEMPT_SUCCESS`.
+	// - `ERROR_LOGS`: `EVENT_INGEST_FAILURE` (refused, quarantined or not stored), `INVOCATION_THROTTLE_START`
+	//   (deliveries wait for a rate limit; at most one a second per target and shard group, without an event id),
+	//   `INVOCATION_ATTEMPT_THROTTLE`, `INVOCATION_ATTEMPT_RETRYABLE_FAILURE` (also if a policy, key or link prevented
+	//   the attempt), `INVOCATION_ATTEMPT_PERMANENT_FAILURE`, `INVOCATION_DLQ`, `INVOCATION_FAILURE` and
+	//   `LOG_RECORDS_DROPPED`.
+	// - `INFO_LOGS`: `EVENT_INGEST_SUCCESS`, `RULE_MATCH` (for each matching rule with targets),
+	//   `NO_STANDARD_RULES_MATCHED`, `INVOCATION_START` and `INVOCATION_SUCCESS`.
+	// - `TRACE_LOGS`: `EVENT_RECEIPT`, `RULE_MATCH_START`, `INVOCATION_ATTEMPT_START` and `INVOCATION_ATTEMPT_SUCCESS`.
 	//
 	// The record of a step's start is written when the step ends, with the time of its start. Replays and redrives log
 	// their deliveries, but no arrival.
@@ -1660,21 +1660,21 @@ type CreateLogDeliveryRequest struct {
 	// `message_timestamp_ms`, `message_type`, `log_level`, `details` and `error`. Fields without a value are left out.
 	// The fields of `details` depend on the step:
 	//
-	//   - Receipt, ingest and start of matching: `caller_account_id`, `source_time_ms`, `source`, `detail_type` and
-	//     `resources`. With full detail, also `event_detail`.
-	//   - Match: `rule_arn`, `target_arns` and `invocation_ids`.
-	//   - Every step of a delivery: `rule_arn`, `role_arn`, `target_arn` and `target_id`.
-	//   - Start of a delivery or attempt: `attempt_count`. With full detail, also `target_input` and `target_properties`,
-	//     which has the target's own parameters and nothing of its connection. HTTP parameters show `***` for values that
-	//     are not paths into the event.
-	//   - End of an attempt: `attempt_type` (`FIRST` or `RETRY`), `attempt_count`, `invocation_status` (`SUCCESS` or a dead
-	//     letter's error code), `target_duration_ms` and `next_attempt_ms`.
-	//   - End of a delivery: `total_attempts`, `final_invocation_status`, `target_duration_ms` and
-	//     `ingestion_to_success_latency_ms`. After only one attempt, also `ingestion_to_start_latency_ms` and
-	//     `ingestion_to_complete_latency_ms`. After a failure, `dead_letter` (`QUEUE`, `BUS` or `DROPPED`). With full
-	//     detail, also `target_input` and `target_properties`. A delivery that expired while it waited has no input or
-	//     duration.
-	//   - `LOG_RECORDS_DROPPED`: `dropped_steps`, and the `reason` `QUEUE_FULL` or `WRITE_FAILED`.
+	// - Receipt, ingest and start of matching: `caller_account_id`, `source_time_ms`, `source`, `detail_type` and
+	//   `resources`. With full detail, also `event_detail`.
+	// - Match: `rule_arn`, `target_arns` and `invocation_ids`.
+	// - Every step of a delivery: `rule_arn`, `role_arn`, `target_arn` and `target_id`.
+	// - Start of a delivery or attempt: `attempt_count`. With full detail, also `target_input` and `target_properties`,
+	//   which has the target's own parameters and nothing of its connection. HTTP parameters show `***` for values that
+	//   are not paths into the event.
+	// - End of an attempt: `attempt_type` (`FIRST` or `RETRY`), `attempt_count`, `invocation_status` (`SUCCESS` or a dead
+	//   letter's error code), `target_duration_ms` and `next_attempt_ms`.
+	// - End of a delivery: `total_attempts`, `final_invocation_status`, `target_duration_ms` and
+	//   `ingestion_to_success_latency_ms`. After only one attempt, also `ingestion_to_start_latency_ms` and
+	//   `ingestion_to_complete_latency_ms`. After a failure, `dead_letter` (`QUEUE`, `BUS` or `DROPPED`). With full
+	//   detail, also `target_input` and `target_properties`. A delivery that expired while it waited has no input or
+	//   duration.
+	// - `LOG_RECORDS_DROPPED`: `dropped_steps`, and the `reason` `QUEUE_FULL` or `WRITE_FAILED`.
 	//
 	// Event content is left out while the bus's key is not enabled. A record over 1 MB loses `target_input`,
 	// `target_properties`, `event_detail` and `resources`, in this order, until it fits. `dropped_fields` names the lost

@@ -100,13 +100,13 @@ type LogGroupsClient interface {
 	//
 	// The filter is one of these:
 	//
-	//   - `ERROR "not found"` matches messages that contain all terms. Case matters.
-	//   - `ERROR -timeout` matches messages that contain the first term and not the second.
-	//   - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
-	//   - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
-	//     stand for a key or an index.
-	//   - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
-	//     `IS NULL` and `NOT EXISTS`.
+	// - `ERROR "not found"` matches messages that contain all terms. Case matters.
+	// - `ERROR -timeout` matches messages that contain the first term and not the second.
+	// - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
+	// - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
+	//   stand for a key or an index.
+	// - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
+	//   `IS NULL` and `NOT EXISTS`.
 	//
 	// Regular expressions (`%…%`) and space-delimited fields (`[…]`) are refused.
 	FilterLogEvents(ctx context.Context, in *FilterLogEventsRequest, opts ...grpc.CallOption) (*FilterLogEventsResponse, error)
@@ -296,13 +296,13 @@ type LogGroupsServer interface {
 	//
 	// The filter is one of these:
 	//
-	//   - `ERROR "not found"` matches messages that contain all terms. Case matters.
-	//   - `ERROR -timeout` matches messages that contain the first term and not the second.
-	//   - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
-	//   - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
-	//     stand for a key or an index.
-	//   - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
-	//     `IS NULL` and `NOT EXISTS`.
+	// - `ERROR "not found"` matches messages that contain all terms. Case matters.
+	// - `ERROR -timeout` matches messages that contain the first term and not the second.
+	// - `?ERROR ?WARN` matches messages that contain one of the terms. Such terms are ignored beside other terms.
+	// - `{ $.detail.items[0].id = "a*" }` matches JSON messages with this value. `*` can be at either end of a value, or
+	//   stand for a key or an index.
+	// - `{ $.n >= 5 && ($.a != b || $.c IS TRUE) }` combines conditions. You can also use `<`, `<=`, `>`, `IS FALSE`,
+	//   `IS NULL` and `NOT EXISTS`.
 	//
 	// Regular expressions (`%…%`) and space-delimited fields (`[…]`) are refused.
 	FilterLogEvents(context.Context, *FilterLogEventsRequest) (*FilterLogEventsResponse, error)

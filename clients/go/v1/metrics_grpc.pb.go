@@ -54,13 +54,13 @@ type MetricsClient interface {
 	// metrics. To let the creator read them, give it a role that has this action on the rules, with the condition
 	// `events:creatorAccount`.
 	//
-	//   - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
-	//   - A plain queue target counts like any other target, with one successful attempt.
-	//   - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
-	//   - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
-	//     sampling is slow. A period has no value if a group was not sampled in it.
-	//   - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
-	//     delivery has not reached yet, at most 2,048 per group are counted.
+	// - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
+	// - A plain queue target counts like any other target, with one successful attempt.
+	// - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
+	// - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
+	//   sampling is slow. A period has no value if a group was not sampled in it.
+	// - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
+	//   delivery has not reached yet, at most 2,048 per group are counted.
 	//
 	// Each node has 8 MiB of memory for 10-second periods, 16 MiB for minutes and 32 MiB for hours. When that memory is
 	// full, the oldest periods are dropped, first those of accounts beyond their reserved part. With 1,000 busy rules and
@@ -126,13 +126,13 @@ type MetricsServer interface {
 	// metrics. To let the creator read them, give it a role that has this action on the rules, with the condition
 	// `events:creatorAccount`.
 	//
-	//   - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
-	//   - A plain queue target counts like any other target, with one successful attempt.
-	//   - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
-	//   - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
-	//     sampling is slow. A period has no value if a group was not sampled in it.
-	//   - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
-	//     delivery has not reached yet, at most 2,048 per group are counted.
+	// - `EventsPublished` omits the events of schedules, alarms, detectors and the audit log.
+	// - A plain queue target counts like any other target, with one successful attempt.
+	// - There is no `DeadLetterInvocations`. A delivery that is stopped as a loop counts in `FailedInvocations`.
+	// - The leader of each shard group samples its backlogs and queues about every five seconds, or less often if
+	//   sampling is slow. A period has no value if a group was not sampled in it.
+	// - The maximum and minimum of `PendingEvents` are the sums of the groups' maxima and minima. Of the events that
+	//   delivery has not reached yet, at most 2,048 per group are counted.
 	//
 	// Each node has 8 MiB of memory for 10-second periods, 16 MiB for minutes and 32 MiB for hours. When that memory is
 	// full, the oldest periods are dropped, first those of accounts beyond their reserved part. With 1,000 busy rules and

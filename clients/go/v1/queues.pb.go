@@ -4617,16 +4617,16 @@ type MessageMoveTask struct {
 	//
 	// The codes are:
 	//
-	//   - `CouldNotDetermineMessageSource`: some messages came from a rule, from a sender, or from a queue that no longer
-	//     uses this dead-letter queue. The other messages were moved. Redrive the dead letters of targets, and then start a
-	//     task with a destination.
-	//   - `AWS.SimpleQueueService.NonExistentQueue`: the destination was deleted.
-	//   - `AccessDenied`: a policy forbids the caller who started the task to send to a destination. The other messages
-	//     were moved.
-	//   - `MessageUnreadable`: some messages cannot be decrypted, for example because their key was destroyed. The other
-	//     messages were moved.
-	//   - `TimedOut`: the task did not finish within 36 hours.
-	//   - `AccountClosed`: the account was closed.
+	// - `CouldNotDetermineMessageSource`: some messages came from a rule, from a sender, or from a queue that no longer
+	//   uses this dead-letter queue. The other messages were moved. Redrive the dead letters of targets, and then start a
+	//   task with a destination.
+	// - `AWS.SimpleQueueService.NonExistentQueue`: the destination was deleted.
+	// - `AccessDenied`: a policy forbids the caller who started the task to send to a destination. The other messages
+	//   were moved.
+	// - `MessageUnreadable`: some messages cannot be decrypted, for example because their key was destroyed. The other
+	//   messages were moved.
+	// - `TimedOut`: the task did not finish within 36 hours.
+	// - `AccountClosed`: the account was closed.
 	Reason string `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
 	// When it was started.
 	StartTime     *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=start_time,json=startTime,proto3" json:"start_time,omitempty"`

@@ -145,9 +145,9 @@ type QueuesClient interface {
 	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
 	// the task. If you revoke other permissions, cancel the task.
 	//
-	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
-	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
-	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
+	// - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
+	//   If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
+	// - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
 	StartMessageMoveTask(ctx context.Context, in *StartMessageMoveTaskRequest, opts ...grpc.CallOption) (*StartMessageMoveTaskResponse, error)
 	// Stops a running move task. Messages that were moved stay where they are.
 	CancelMessageMoveTask(ctx context.Context, in *CancelMessageMoveTaskRequest, opts ...grpc.CallOption) (*CancelMessageMoveTaskResponse, error)
@@ -495,9 +495,9 @@ type QueuesServer interface {
 	// Without a destination, it needs `sqs:SendMessage` on every source queue. A later Deny of `sqs:SendMessage` stops
 	// the task. If you revoke other permissions, cancel the task.
 	//
-	//   - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
-	//     If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
-	//   - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
+	// - At its start, the task checks the keys of all buses and queues in the account that send to the dead-letter queue.
+	//   If a message is denied at its destination, the task moves the other messages and then fails with `AccessDenied`.
+	// - A task runs for at most 36 hours. An account can have 100 unfinished tasks.
 	StartMessageMoveTask(context.Context, *StartMessageMoveTaskRequest) (*StartMessageMoveTaskResponse, error)
 	// Stops a running move task. Messages that were moved stay where they are.
 	CancelMessageMoveTask(context.Context, *CancelMessageMoveTaskRequest) (*CancelMessageMoveTaskResponse, error)

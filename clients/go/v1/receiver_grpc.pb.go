@@ -36,10 +36,10 @@ type ReceiverClient interface {
 	//
 	// An error status applies to every event of the call:
 	//
-	//   - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
-	//     alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
-	//   - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
-	//     briefly pause the whole target. To slow down only some events, use the result RETRY instead.
+	// - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
+	//   alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
+	// - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
+	//   briefly pause the whole target. To slow down only some events, use the result RETRY instead.
 	//
 	// A call is slow if it takes more than a second, and four times as long as the previous call. After a slow call, the
 	// node sends each event in its own call for 30 seconds, up to 128 at once. The events of a batch that times out lose
@@ -79,10 +79,10 @@ type ReceiverServer interface {
 	//
 	// An error status applies to every event of the call:
 	//
-	//   - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
-	//     alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
-	//   - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
-	//     briefly pause the whole target. To slow down only some events, use the result RETRY instead.
+	// - After INVALID_ARGUMENT, UNKNOWN or INTERNAL, Bascule sends the batch again in halves until the failing event is
+	//   alone. That event becomes a dead letter after INVALID_ARGUMENT, and is retried after the other two.
+	// - After any other status, Bascule retries the batch. The trailer `grpc-retry-pushback-ms` delays the retry, and may
+	//   briefly pause the whole target. To slow down only some events, use the result RETRY instead.
 	//
 	// A call is slow if it takes more than a second, and four times as long as the previous call. After a slow call, the
 	// node sends each event in its own call for 30 seconds, up to 128 at once. The events of a batch that times out lose

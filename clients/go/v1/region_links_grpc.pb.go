@@ -101,14 +101,14 @@ type RegionLinksClient interface {
 	//
 	// The policy of each receiving bus must also allow the sender, and must name the sender with its region:
 	//
-	//   - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
-	//     `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
-	//   - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
-	//     path has a colon cannot send.
-	//   - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
-	//   - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
-	//   - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
-	//     region counts as public, whatever the acceptance allows.
+	// - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
+	//   `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
+	// - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
+	//   path has a colon cannot send.
+	// - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
+	// - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
+	// - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
+	//   region counts as public, whatever the acceptance allows.
 	//
 	// Only a bus's policy can have such a `Principal`. Conditions can also test the rule (`aws:SourceArn`), the sending
 	// node (`aws:SourceIp`), and each event's `events:source` and `events:detail-type`. The sender has no tags.
@@ -384,14 +384,14 @@ type RegionLinksServer interface {
 	//
 	// The policy of each receiving bus must also allow the sender, and must name the sender with its region:
 	//
-	//   - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
-	//     `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
-	//   - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
-	//     path has a colon cannot send.
-	//   - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
-	//   - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
-	//   - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
-	//     region counts as public, whatever the acceptance allows.
+	// - An account is `us-east-1:111122223333` in `Principal`, `aws:PrincipalAccount` and `aws:SourceAccount`.
+	//   `Principal` also takes `arn:aws:iam:us-east-1:111122223333:root`.
+	// - A role is `arn:aws:iam:us-east-1:111122223333:role/forward` in `Principal` and `aws:PrincipalArn`. A role whose
+	//   path has a colon cannot send.
+	// - An organization is `us-east-1:o-a1b2c3d4e5` in `aws:PrincipalOrgID` and `aws:SourceOrgID`.
+	// - A unit is `us-east-1:o-a1b2c3d4e5/r-ab12/ou-ab12-11111111/*` in `aws:PrincipalOrgPaths` and `aws:SourceOrgPaths`.
+	// - A region is `us-east-1` in `bascule:SourceRegion`. Local callers lack this key. A statement that admits a whole
+	//   region counts as public, whatever the acceptance allows.
 	//
 	// Only a bus's policy can have such a `Principal`. Conditions can also test the rule (`aws:SourceArn`), the sending
 	// node (`aws:SourceIp`), and each event's `events:source` and `events:detail-type`. The sender has no tags.

@@ -48,25 +48,25 @@ type ReplaysClient interface {
 	// before the call. Each shard group replays its events in the order in which it stored them. It stores the replay's
 	// position in the same write as the events, so a crash neither skips nor repeats an event.
 	//
-	//   - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
-	//     not archived again on any bus, and TailEvents on the replay's bus does not show them.
-	//   - An event that came from another bus still cannot go on to another bus of the region. An event from another region
-	//     cannot cross to a region again.
-	//   - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
-	//     pattern matches.
-	//   - A replay of an archive waits while one of its chosen rules is disabled.
-	//   - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
-	//     the bus has a new key.
+	// - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
+	//   not archived again on any bus, and TailEvents on the replay's bus does not show them.
+	// - An event that came from another bus still cannot go on to another bus of the region. An event from another region
+	//   cannot cross to a region again.
+	// - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
+	//   pattern matches.
+	// - A replay of an archive waits while one of its chosen rules is disabled.
+	// - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
+	//   the bus has a new key.
 	//
 	// The source must be in the caller's account. The call needs these permissions:
 	//
-	//   - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
-	//     customer-managed key.
-	//   - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
-	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
-	//     who may put only some sources or detail types cannot replay an archive.
-	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
-	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
+	// - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
+	//   customer-managed key.
+	// - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
+	//   `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
+	//   who may put only some sources or detail types cannot replay an archive.
+	// - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
+	// - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
 	//
 	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
 	// `replay`. The events still reach the bus's targets, and a dry run counts them.
@@ -184,25 +184,25 @@ type ReplaysServer interface {
 	// before the call. Each shard group replays its events in the order in which it stored them. It stores the replay's
 	// position in the same write as the events, so a crash neither skips nor repeats an event.
 	//
-	//   - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
-	//     not archived again on any bus, and TailEvents on the replay's bus does not show them.
-	//   - An event that came from another bus still cannot go on to another bus of the region. An event from another region
-	//     cannot cross to a region again.
-	//   - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
-	//     pattern matches.
-	//   - A replay of an archive waits while one of its chosen rules is disabled.
-	//   - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
-	//     the bus has a new key.
+	// - Replayed events get the field `replay-name`, which producers cannot set. They keep their trace context. They are
+	//   not archived again on any bus, and TailEvents on the replay's bus does not show them.
+	// - An event that came from another bus still cannot go on to another bus of the region. An event from another region
+	//   cannot cross to a region again.
+	// - A scheduled event is matched by pattern like any other. The rule that produced it gets it only if that rule's
+	//   pattern matches.
+	// - A replay of an archive waits while one of its chosen rules is disabled.
+	// - The replay waits while a key is disabled or unavailable. If the bus's key was destroyed, the replay waits until
+	//   the bus has a new key.
 	//
 	// The source must be in the caller's account. The call needs these permissions:
 	//
-	//   - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
-	//     customer-managed key.
-	//   - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
-	//     `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
-	//     who may put only some sources or detail types cannot replay an archive.
-	//   - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
-	//   - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
+	// - Every replay needs `events:StartReplay` on the replay and the bus, and `kms:Decrypt` on the bus's
+	//   customer-managed key.
+	// - A replay of an archive also needs `events:StartReplay` and `bascule:ReadArchive` on the archive, and
+	//   `kms:Decrypt` on its customer-managed key. Except for a dry run, it needs `events:PutEvents` on the bus. A caller
+	//   who may put only some sources or detail types cannot replay an archive.
+	// - A replay of dead letters also needs `bascule:RedriveDeadLetters` on the bus.
+	// - The CLI also needs `events:DescribeArchive` or `events:DescribeEventBus`, to look up the ARNs.
 	//
 	// To allow replays but not ReadArchive, grant `bascule:ReadArchive` with the condition that `bascule:ReadFor` equals
 	// `replay`. The events still reach the bus's targets, and a dry run counts them.

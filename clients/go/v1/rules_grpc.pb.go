@@ -45,12 +45,12 @@ type RulesClient interface {
 	//
 	// A pattern is too complex if it exceeds one of these limits:
 	//
-	//   - 2,048 characters, or up to 4,096 if the account has a higher quota.
-	//   - 100 levels of nesting.
-	//   - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
-	//     patterns.
-	//   - 256 comparisons per field.
-	//   - 4 stars in one wildcard that are followed by the same character.
+	// - 2,048 characters, or up to 4,096 if the account has a higher quota.
+	// - 100 levels of nesting.
+	// - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
+	//   patterns.
+	// - 256 comparisons per field.
+	// - 4 stars in one wildcard that are followed by the same character.
 	//
 	// A schedule is `rate(VALUE UNIT)` or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR)`, in UTC. In a rate,
 	// VALUE is a positive whole number. UNIT is `minute`, `hour` or `day` if VALUE is 1, and the plural otherwise.
@@ -58,13 +58,13 @@ type RulesClient interface {
 	// The cron fields take minutes 0 to 59, hours 0 to 23, days 1 to 31, months 1 to 12 or `JAN` to `DEC`, weekdays 1 to
 	// 7 or `SUN` to `SAT`, and years 1970 to 2199. Exactly one of the two day fields must be `?`. These forms exist:
 	//
-	//   - `*` means every value, and `1,15` is a list.
-	//   - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
-	//   - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
-	//   - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
-	//   - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
-	//     the last weekday.
-	//   - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
+	// - `*` means every value, and `1,15` is a list.
+	// - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
+	// - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
+	// - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
+	// - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
+	//   the last weekday.
+	// - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
 	//
 	// A form with `L`, `W` or `#` cannot be part of a list. A month that lacks the named day is skipped. A comma after a
 	// field is ignored. The AWS endpoint refuses tabs, doubled spaces and spaces next to the parentheses, as EventBridge
@@ -72,11 +72,11 @@ type RulesClient interface {
 	//
 	// Some changes need more permissions:
 	//
-	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
-	//     needs for each target.
-	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
-	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
-	//     invoke it.
+	// - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
+	//   needs for each target.
+	// - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
+	// - If another account added a target, you can change what the rule sends only if that target has no role and you may
+	//   invoke it.
 	PutRule(ctx context.Context, in *PutRuleRequest, opts ...grpc.CallOption) (*PutRuleResponse, error)
 	// Returns a rule.
 	DescribeRule(ctx context.Context, in *DescribeRuleRequest, opts ...grpc.CallOption) (*DescribeRuleResponse, error)
@@ -205,12 +205,12 @@ type RulesServer interface {
 	//
 	// A pattern is too complex if it exceeds one of these limits:
 	//
-	//   - 2,048 characters, or up to 4,096 if the account has a higher quota.
-	//   - 100 levels of nesting.
-	//   - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
-	//     patterns.
-	//   - 256 comparisons per field.
-	//   - 4 stars in one wildcard that are followed by the same character.
+	// - 2,048 characters, or up to 4,096 if the account has a higher quota.
+	// - 100 levels of nesting.
+	// - 1,000 combinations of `$or` alternatives, which must fit in 4 MB of memory. Each `$or` needs two or more
+	//   patterns.
+	// - 256 comparisons per field.
+	// - 4 stars in one wildcard that are followed by the same character.
 	//
 	// A schedule is `rate(VALUE UNIT)` or `cron(MINUTES HOURS DAY-OF-MONTH MONTH DAY-OF-WEEK YEAR)`, in UTC. In a rate,
 	// VALUE is a positive whole number. UNIT is `minute`, `hour` or `day` if VALUE is 1, and the plural otherwise.
@@ -218,13 +218,13 @@ type RulesServer interface {
 	// The cron fields take minutes 0 to 59, hours 0 to 23, days 1 to 31, months 1 to 12 or `JAN` to `DEC`, weekdays 1 to
 	// 7 or `SUN` to `SAT`, and years 1970 to 2199. Exactly one of the two day fields must be `?`. These forms exist:
 	//
-	//   - `*` means every value, and `1,15` is a list.
-	//   - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
-	//   - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
-	//   - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
-	//   - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
-	//     the last weekday.
-	//   - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
+	// - `*` means every value, and `1,15` is a list.
+	// - `9-17` is a range. Except for years, a range can wrap around, as in `20-2` and `SAT-TUE`.
+	// - `5/10` and `0-30/10` mean every tenth value, from 5 on or within the range.
+	// - As the day of the month, `L` is the last day, and `L-2` is two days before the last day.
+	// - As the day of the month, `15W` is the weekday (Monday to Friday) nearest to the 15th within the month. `LW` is
+	//   the last weekday.
+	// - As the day of the week, `6#3` is the third Friday of the month, `6L` is the last Friday, and `L` is Saturday.
 	//
 	// A form with `L`, `W` or `#` cannot be part of a list. A month that lacks the named day is skipped. A comma after a
 	// field is ignored. The AWS endpoint refuses tabs, doubled spaces and spaces next to the parentheses, as EventBridge
@@ -232,11 +232,11 @@ type RulesServer interface {
 	//
 	// Some changes need more permissions:
 	//
-	//   - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
-	//     needs for each target.
-	//   - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
-	//   - If another account added a target, you can change what the rule sends only if that target has no role and you may
-	//     invoke it.
+	// - Changing the pattern, schedule or role, or enabling the rule, needs `events:PutTargets` and all that PutTargets
+	//   needs for each target.
+	// - With the cluster setting `require_target_roles`, a role that a target uses cannot be removed.
+	// - If another account added a target, you can change what the rule sends only if that target has no role and you may
+	//   invoke it.
 	PutRule(context.Context, *PutRuleRequest) (*PutRuleResponse, error)
 	// Returns a rule.
 	DescribeRule(context.Context, *DescribeRuleRequest) (*DescribeRuleResponse, error)

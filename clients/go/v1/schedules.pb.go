@@ -409,14 +409,14 @@ type ScheduleTarget struct {
 	// input and, separately, the payload that the input contains. The input of a universal target can therefore have only
 	// about 134,000 bytes. Only these actions and members are accepted:
 	//
-	//   - `sqs:sendMessage`: `QueueUrl`, `MessageBody`, `MessageGroupId` and `MessageAttributes`. A `BinaryValue` is
-	//     Base64.
-	//   - `sns:publish`: `TopicArn`, `Message`, `MessageGroupId`, `MessageAttributes`, `Subject` and `MessageStructure`.
-	//   - `lambda:invoke`: `FunctionName`, `Qualifier`, `Payload`, and `InvocationType` if it is `Event`. The call never
-	//     waits for the function's result.
-	//   - `sfn:startExecution`: `StateMachineArn` and `Input`.
-	//   - `eventbridge:putEvents`: `Entries` with a single entry, which has `Source`, `DetailType`, `Detail` and
-	//     `EventBusName`.
+	// - `sqs:sendMessage`: `QueueUrl`, `MessageBody`, `MessageGroupId` and `MessageAttributes`. A `BinaryValue` is
+	//   Base64.
+	// - `sns:publish`: `TopicArn`, `Message`, `MessageGroupId`, `MessageAttributes`, `Subject` and `MessageStructure`.
+	// - `lambda:invoke`: `FunctionName`, `Qualifier`, `Payload`, and `InvocationType` if it is `Event`. The call never
+	//   waits for the function's result.
+	// - `sfn:startExecution`: `StateMachineArn` and `Input`.
+	// - `eventbridge:putEvents`: `Entries` with a single entry, which has `Source`, `DetailType`, `Detail` and
+	//   `EventBusName`.
 	//
 	// A message for a FIFO queue or topic can have a `MessageDeduplicationId`, with the same placeholders as `input`.
 	// The `Name` of an execution is accepted with the value `<aws.scheduler.execution-id>`. It then gets the id of the
@@ -427,11 +427,11 @@ type ScheduleTarget struct {
 	// The text that the target gets, at most 256,000 bytes. It must be JSON for a function or a state machine. These
 	// placeholders are replaced:
 	//
-	//   - `<aws.scheduler.schedule-arn>` becomes the schedule's ARN.
-	//   - `<aws.scheduler.scheduled-time>` becomes the due time, such as `2027-01-31T08:00:00Z`.
-	//   - `<aws.scheduler.execution-id>` becomes the run's id, which is the same in every attempt.
-	//   - `<aws.scheduler.attempt-number>` becomes the attempt's number, from 1. It is always 1 for a bus or a built-in
-	//     queue.
+	// - `<aws.scheduler.schedule-arn>` becomes the schedule's ARN.
+	// - `<aws.scheduler.scheduled-time>` becomes the due time, such as `2027-01-31T08:00:00Z`.
+	// - `<aws.scheduler.execution-id>` becomes the run's id, which is the same in every attempt.
+	// - `<aws.scheduler.attempt-number>` becomes the attempt's number, from 1. It is always 1 for a bus or a built-in
+	//   queue.
 	//
 	// If the input is empty, the target gets an event with the source `aws.scheduler` and the detail type `Scheduled
 	// Event`. Its `time` is the due time, and its `resources` holds the schedule's ARN. As in AWS, its detail is the text

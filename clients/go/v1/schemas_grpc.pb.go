@@ -81,22 +81,22 @@ type SchemasClient interface {
 	//
 	// These rules apply to the content:
 	//
-	//   - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
-	//   - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
-	//     than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
-	//   - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
-	//     warning KEYWORD_IGNORED, unless they start with `x-`.
-	//   - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
-	//     does not use are also ignored without a warning.
-	//   - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
-	//     keywords beside a `$ref`.
-	//   - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
-	//   - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
-	//   - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
-	//     unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
-	//   - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
-	//     `integer`.
-	//   - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
+	// - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
+	// - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
+	//   than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
+	// - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
+	//   warning KEYWORD_IGNORED, unless they start with `x-`.
+	// - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
+	//   does not use are also ignored without a warning.
+	// - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
+	//   keywords beside a `$ref`.
+	// - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
+	// - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
+	// - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
+	//   unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
+	// - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
+	//   `integer`.
+	// - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
 	CreateSchema(ctx context.Context, in *CreateSchemaRequest, opts ...grpc.CallOption) (*CreateSchemaResponse, error)
 	// Returns a schema with the content of one version.
 	DescribeSchema(ctx context.Context, in *DescribeSchemaRequest, opts ...grpc.CallOption) (*DescribeSchemaResponse, error)
@@ -347,22 +347,22 @@ type SchemasServer interface {
 	//
 	// These rules apply to the content:
 	//
-	//   - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
-	//   - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
-	//     than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
-	//   - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
-	//     warning KEYWORD_IGNORED, unless they start with `x-`.
-	//   - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
-	//     does not use are also ignored without a warning.
-	//   - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
-	//     keywords beside a `$ref`.
-	//   - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
-	//   - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
-	//   - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
-	//     unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
-	//   - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
-	//     `integer`.
-	//   - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
+	// - It is JSON without repeated keys. The CLI converts YAML, also in a `ContentFile`.
+	// - If its `$schema` names Draft 6 or 7, the rules of that draft apply, with either JSON Schema type. A draft other
+	//   than 4, 6, 7 and 2020-12 is refused, because some of its keywords would not be checked.
+	// - Unknown keywords are ignored, including those of another draft, such as `const` in Draft 4. They cause the
+	//   warning KEYWORD_IGNORED, unless they start with `x-`.
+	// - OpenAPI's `discriminator`, `readOnly` and `writeOnly` are ignored without a warning. Definitions that the root
+	//   does not use are also ignored without a warning.
+	// - A reference must stay in the document, or name the draft's meta-schema. Drafts 4 to 7 and OpenAPI 3.0 ignore the
+	//   keywords beside a `$ref`.
+	// - References and combinations on one value cannot form a cycle. Recursion through properties and items is allowed.
+	// - In OpenAPI 3.0, `nullable` adds `null` to the `type` beside it. An `enum` must still list `null`.
+	// - Patterns are regular expressions of ECMA-262, without look-around, backreferences and flags. They match anywhere,
+	//   unless they have `^` and `$`. `\b` treats letters of all scripts as word characters.
+	// - Integers of 64 bits are exact. Other numbers are rounded to double precision. In Draft 4, `1.0` is not an
+	//   `integer`.
+	// - `x-amazon-events-source` and `x-amazon-events-detail-type` at the root say which events the schema is for.
 	CreateSchema(context.Context, *CreateSchemaRequest) (*CreateSchemaResponse, error)
 	// Returns a schema with the content of one version.
 	DescribeSchema(context.Context, *DescribeSchemaRequest) (*DescribeSchemaResponse, error)

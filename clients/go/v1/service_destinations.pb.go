@@ -338,11 +338,11 @@ type CreateServiceDestinationRequest struct {
 	//
 	// Duplicates arise in these cases:
 	//
-	//   - One queue refuses an event. The other queues get the event again with each retry.
-	//   - A memory or disk alarm blocks publishers. Events time out and are retried, and every attempt may arrive after the
-	//     alarm.
-	//   - An event exceeds `max_message_size`, or a topic permission denies its key. The target's other unconfirmed events
-	//     may then arrive twice.
+	// - One queue refuses an event. The other queues get the event again with each retry.
+	// - A memory or disk alarm blocks publishers. Events time out and are retried, and every attempt may arrive after the
+	//   alarm.
+	// - An event exceeds `max_message_size`, or a topic permission denies its key. The target's other unconfirmed events
+	//   may then arrive twice.
 	Exchange string `protobuf:"bytes,41,opt,name=exchange,proto3" json:"exchange,omitempty"`
 	// RabbitMQ: a template for the routing key.
 	RoutingKey string `protobuf:"bytes,42,opt,name=routing_key,json=routingKey,proto3" json:"routing_key,omitempty"`

@@ -60,8 +60,8 @@ type ServiceDestinationsClient interface {
 	//
 	// Two more cases need permissions:
 	//
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//   destination.
 	CreateServiceDestination(ctx context.Context, in *CreateServiceDestinationRequest, opts ...grpc.CallOption) (*CreateServiceDestinationResponse, error)
 	// Returns a destination.
 	DescribeServiceDestination(ctx context.Context, in *DescribeServiceDestinationRequest, opts ...grpc.CallOption) (*DescribeServiceDestinationResponse, error)
@@ -168,8 +168,8 @@ type ServiceDestinationsServer interface {
 	//
 	// Two more cases need permissions:
 	//
-	//   - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
-	//     destination.
+	// - If the connection sends role tokens, the call needs `iam:PassRole` on the role of each target that names the
+	//   destination.
 	CreateServiceDestination(context.Context, *CreateServiceDestinationRequest) (*CreateServiceDestinationResponse, error)
 	// Returns a destination.
 	DescribeServiceDestination(context.Context, *DescribeServiceDestinationRequest) (*DescribeServiceDestinationResponse, error)

@@ -33,16 +33,16 @@ type Target struct {
 	// The ARN of a queue or bus can name a built-in resource or a resource in AWS. Bascule decides when the target is
 	// first stored, so a new connection or link never redirects a target. The first rule that applies decides:
 	//
-	//   - The target is in AWS if a connection covers the ARN and lists its service in `services`.
-	//   - The target is built in if it is a standard queue, an existing FIFO queue or a bus, in this cluster's region and
-	//     in one of its accounts.
-	//   - The target is a forwarder if it is a bus in a linked region. A forwarder takes no input, retry policy or call
-	//     settings. Its role needs `events:PutEvents` on the ARN.
-	//   - The target is in AWS if a connection covers the ARN.
-	//   - The target is built in if it is a standard queue or a bus in this cluster's region.
-	//   - The target is built in if it is a missing FIFO queue in this cluster's region and in one of its accounts, except
-	//     in the emulator.
-	//   - Any other target is refused.
+	// - The target is in AWS if a connection covers the ARN and lists its service in `services`.
+	// - The target is built in if it is a standard queue, an existing FIFO queue or a bus, in this cluster's region and
+	//   in one of its accounts.
+	// - The target is a forwarder if it is a bus in a linked region. A forwarder takes no input, retry policy or call
+	//   settings. Its role needs `events:PutEvents` on the ARN.
+	// - The target is in AWS if a connection covers the ARN.
+	// - The target is built in if it is a standard queue or a bus in this cluster's region.
+	// - The target is built in if it is a missing FIFO queue in this cluster's region and in one of its accounts, except
+	//   in the emulator.
+	// - Any other target is refused.
 	//
 	// In AWS, Bascule calls an asynchronous `Invoke`, `StartExecution`, `PublishBatch`, `SendMessageBatch`, `PutRecords`
 	// or `PutEvents`. A compatible server must support the call for its service.
@@ -69,15 +69,15 @@ type Target struct {
 	//
 	// For a target in AWS, the error's code decides before its HTTP status:
 	//
-	//   - Throttling or a quota is retried as `THROTTLING`.
-	//   - An expired, unknown or wrong key, or a wrong clock, is retried as `NO_PERMISSIONS`. Temporary credentials are
-	//     replaced.
-	//   - A failure of STS is retried as `FAILED_TO_ASSUME_ROLE`.
-	//   - 5xx, 408, 409, an error without a code, and a damaged reply are retried as `ERROR_FROM_TARGET`.
-	//   - Denied access, also to the target's KMS key, causes a dead letter with `NO_PERMISSIONS`.
-	//   - A missing target causes a dead letter with `NO_RESOURCE`.
-	//   - An event that is too large or invalid causes a dead letter with `INVALID_PARAMETER`. If AWS refuses a whole batch
-	//     as invalid, Bascule halves the batch until the invalid event is alone.
+	// - Throttling or a quota is retried as `THROTTLING`.
+	// - An expired, unknown or wrong key, or a wrong clock, is retried as `NO_PERMISSIONS`. Temporary credentials are
+	//   replaced.
+	// - A failure of STS is retried as `FAILED_TO_ASSUME_ROLE`.
+	// - 5xx, 408, 409, an error without a code, and a damaged reply are retried as `ERROR_FROM_TARGET`.
+	// - Denied access, also to the target's KMS key, causes a dead letter with `NO_PERMISSIONS`.
+	// - A missing target causes a dead letter with `NO_RESOURCE`.
+	// - An event that is too large or invalid causes a dead letter with `INVALID_PARAMETER`. If AWS refuses a whole batch
+	//   as invalid, Bascule halves the batch until the invalid event is alone.
 	RetryPolicy *RetryPolicy `protobuf:"bytes,4,opt,name=retry_policy,json=retryPolicy,proto3" json:"retry_policy,omitempty"`
 	// The queue for undeliverable events. If it is absent, or events.amazonaws.com may not send to it, they go to the
 	// bus's dead-letter table. For a queue in the rule's account, the caller needs sqs:SendMessage.

@@ -45,13 +45,13 @@ type TargetsClient interface {
 	//
 	// These ARNs name targets that are configured in this cluster:
 	//
-	//   - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
-	//   - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
-	//   - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
-	//   - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
-	//   - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
-	//   - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
-	//     allowed the response's call.
+	// - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
+	// - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
+	// - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
+	// - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
+	// - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
+	// - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
+	//   allowed the response's call.
 	//
 	// A target in AWS is a queue or bus with an ARN as above, or one of these:
 	//
@@ -147,13 +147,13 @@ type TargetsServer interface {
 	//
 	// These ARNs name targets that are configured in this cluster:
 	//
-	//   - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
-	//   - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
-	//   - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
-	//   - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
-	//   - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
-	//   - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
-	//     allowed the response's call.
+	// - Queue: `arn:aws:sqs:REGION:ACCOUNT:NAME[.fifo]`
+	// - API destination: `arn:aws:events:REGION:ACCOUNT:api-destination/NAME`
+	// - Bus, also in a linked region: `arn:aws:events:REGION:ACCOUNT:event-bus/NAME`
+	// - Log group: `arn:aws:logs:REGION:ACCOUNT:log-group:NAME`
+	// - Broker or gRPC service: `arn:aws:bascule:REGION:ACCOUNT:target/KIND/NAME`
+	// - Response to a finding: `arn:aws:bascule:REGION:ACCOUNT:target/response/NAME`. It needs a role, which must also be
+	//   allowed the response's call.
 	//
 	// A target in AWS is a queue or bus with an ARN as above, or one of these:
 	//

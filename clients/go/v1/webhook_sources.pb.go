@@ -559,11 +559,11 @@ type CreateWebhookSourceRequest struct {
 	//
 	// What counts as a repeat depends on the sender's id:
 	//
-	//   - If the id is in the body or in a signed header, a repeat has the same id.
-	//   - If the id is in an unsigned header, a repeat has the same id, body and detail type. Strict deduplication ignores
-	//     that id.
-	//   - If there is no id but a signed time, a repeat has the same body, detail type and time.
-	//   - If there is neither, every request is new. With strict deduplication, a repeat has the same body and detail type.
+	// - If the id is in the body or in a signed header, a repeat has the same id.
+	// - If the id is in an unsigned header, a repeat has the same id, body and detail type. Strict deduplication ignores
+	//   that id.
+	// - If there is no id but a signed time, a repeat has the same body, detail type and time.
+	// - If there is neither, every request is new. With strict deduplication, a repeat has the same body and detail type.
 	//
 	// After this setting changes, a repeat of an earlier request can be stored once more.
 	StrictDeduplication bool `protobuf:"varint,30,opt,name=strict_deduplication,json=strictDeduplication,proto3" json:"strict_deduplication,omitempty"`

@@ -67,42 +67,42 @@ type AuditClient interface {
 	//
 	// A record is below 64 KiB, and has these members:
 	//
-	//   - `eventID` and `eventTime`: the record's id, and when the serving node made it.
-	//   - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
-	//     `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
-	//   - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
-	//     and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
-	//   - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
-	//     or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
-	//   - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
-	//     response to a finding.
-	//   - `userIdentity.sessionContext`: a session's role, start and source identity.
-	//   - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
-	//   - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
-	//   - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
-	//     Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
-	//     hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
-	//   - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
-	//   - `errorCode`: the API's reason, also for calls to the AWS endpoint.
-	//   - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
-	//   - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
+	// - `eventID` and `eventTime`: the record's id, and when the serving node made it.
+	// - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
+	//   `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
+	// - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
+	//   and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
+	// - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
+	//   or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
+	// - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
+	//   response to a finding.
+	// - `userIdentity.sessionContext`: a session's role, start and source identity.
+	// - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
+	// - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
+	// - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
+	//   Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
+	//   hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
+	// - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
+	// - `errorCode`: the API's reason, also for calls to the AWS endpoint.
+	// - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
+	// - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
 	//
 	// Its `additionalEventData` has these members:
 	//
-	//   - `node`, `listener` and `timeMs`: where and when the call was served.
-	//   - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
-	//     `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
-	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
-	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
-	//     denial of each action are listed.
-	//   - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
-	//     Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
-	//   - `controlIndex`: the version of the configuration that authorized the call.
-	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
-	//   - `pending`: the record was written before the call took effect.
-	//   - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
-	//     none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
-	//   - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
+	// - `node`, `listener` and `timeMs`: where and when the call was served.
+	// - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
+	//   `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
+	//   customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
+	//   position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
+	//   denial of each action are listed.
+	// - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
+	//   Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
+	// - `controlIndex`: the version of the configuration that authorized the call.
+	// - `raftGroup` and `raftIndex`: the Raft entry that held the record.
+	// - `pending`: the record was written before the call took effect.
+	// - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
+	//   none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
+	// - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
 	//
 	// Conversion to AWS's terms also rewrites the message of a denial, and puts the resource's ARN, name or URL into
 	// `responseElements`. It adds no facts, so responses lack AWS's times, states and generated ids. A queue's URL has
@@ -121,16 +121,16 @@ type AuditClient interface {
 	//
 	// Traffic between regions has the listener `region`, and these operations:
 	//
-	//   - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
-	//     last second of these records. The caller is the forwarder's role, with the type `AWSService`.
-	//   - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
-	//     `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
-	//     `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
-	//     bus, and otherwise to the management account.
-	//   - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
-	//   - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
-	//     with the token's cluster id and CA fingerprint in `responseElements`.
-	//   - `UpdateRegionTrust`: the other region has a new CA.
+	// - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
+	//   last second of these records. The caller is the forwarder's role, with the type `AWSService`.
+	// - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
+	//   `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
+	//   `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
+	//   bus, and otherwise to the management account.
+	// - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
+	// - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
+	//   with the token's cluster id and CA fingerprint in `responseElements`.
+	// - `UpdateRegionTrust`: the other region has a new CA.
 	//
 	// A transfer's parameters are `eventBusArn`, `ruleArn`, `entryCount` and `eventIds`. The receiver's ids include
 	// repeats, and events that match no rule. A refused transfer has `failedEntryCount` and `refusalCode` in
@@ -238,42 +238,42 @@ type AuditServer interface {
 	//
 	// A record is below 64 KiB, and has these members:
 	//
-	//   - `eventID` and `eventTime`: the record's id, and when the serving node made it.
-	//   - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
-	//     `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
-	//   - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
-	//     and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
-	//   - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
-	//     or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
-	//   - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
-	//     response to a finding.
-	//   - `userIdentity.sessionContext`: a session's role, start and source identity.
-	//   - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
-	//   - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
-	//   - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
-	//     Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
-	//     hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
-	//   - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
-	//   - `errorCode`: the API's reason, also for calls to the AWS endpoint.
-	//   - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
-	//   - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
+	// - `eventID` and `eventTime`: the record's id, and when the serving node made it.
+	// - `requestID`: the header `x-request-id` (gRPC) or `x-amzn-RequestId`. For a put in a stream, it is the
+	//   `request_id` of the response. A change's idempotency key is in `requestParameters.requestId`.
+	// - `eventSource` and `eventName`: the AWS service or `bascule`, and the operation. The console adds `ConsoleLogin`
+	//   and `ConsoleLogout`. Failed handshakes are `TlsHandshake`, and refused connections are `Connect`.
+	// - `userIdentity.type`: `IAMUser`, `AssumedRole`, `WebIdentityUser`, `AWSService`, `LinkedRegion`, `WebhookSource`
+	//   or `Unknown`. The `accessKeyId` of an `Unknown` caller is not verified.
+	// - `userIdentity.origin`: the certificate's identity, the user or web identity behind a signature, or the rule of a
+	//   response to a finding.
+	// - `userIdentity.sessionContext`: a session's role, start and source identity.
+	// - `sourceIPAddress` and `userAgent`: the client's address, and the name that the client gives itself.
+	// - `tlsDetails`: the version, the cipher suite, the server name (SNI) and the client certificate's serial number.
+	// - `requestParameters`: the request, without secrets. It is `null` if the call was refused before authorization.
+	//   Parameters over 24 KiB are shortened and marked `truncated`. HTTP parameters, external ids and page tokens are
+	//   hidden too. The option `audit` of each text field in the `.proto` files says what is recorded.
+	// - `responseElements`: the ids of stored events and new credentials, or a batch's failed entries.
+	// - `errorCode`: the API's reason, also for calls to the AWS endpoint.
+	// - `errorMessage`: the explanation, or AWS's error code. For invalid input, it has at most the field's name.
+	// - `resources` and `recipientAccountId`: the ARNs that were authorized, and the owner of the first.
 	//
 	// Its `additionalEventData` has these members:
 	//
-	//   - `node`, `listener` and `timeMs`: where and when the call was served.
-	//   - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
-	//     `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
-	//     customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
-	//     position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
-	//     denial of each action are listed.
-	//   - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
-	//     Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
-	//   - `controlIndex`: the version of the configuration that authorized the call.
-	//   - `raftGroup` and `raftIndex`: the Raft entry that held the record.
-	//   - `pending`: the record was written before the call took effect.
-	//   - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
-	//     none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
-	//   - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
+	// - `node`, `listener` and `timeMs`: where and when the call was served.
+	// - `decisions`: for each permission, the `action`, the `resource` and `allowed`. The deciding statement is named by
+	//   `policyType`, `policy`, `policyVersion`, `statement` (from 1) and `sid`. `policyVersion` is the version id of a
+	//   customer-managed policy, or a digest of any other policy. For a call between accounts, a decision names only the
+	//   position of the allowing statement in the resource policy. After 32 decisions or 6 KiB, only the first grant and
+	//   denial of each action are listed.
+	// - `furtherChecks`: the `action` and `resource` of each permission that the call depended on without needing an
+	//   Allow, up to 4 KiB. `needs` is `NoDeny`, `NoCallerDeny`, or `Unknown` if its effect or resource is not recorded.
+	// - `controlIndex`: the version of the configuration that authorized the call.
+	// - `raftGroup` and `raftIndex`: the Raft entry that held the record.
+	// - `pending`: the record was written before the call took effect.
+	// - `count`: the record is a summary of this many calls. Summaries are written after 5 seconds, or after a minute if
+	//   none has an error. If there are too many different summaries, the rest are merged under the name `Other`.
+	// - `reason` and `operation`: the stored error code and operation, in a record that was converted to AWS's terms.
 	//
 	// Conversion to AWS's terms also rewrites the message of a denial, and puts the resource's ARN, name or URL into
 	// `responseElements`. It adds no facts, so responses lack AWS's times, states and generated ids. A queue's URL has
@@ -292,16 +292,16 @@ type AuditServer interface {
 	//
 	// Traffic between regions has the listener `region`, and these operations:
 	//
-	//   - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
-	//     last second of these records. The caller is the forwarder's role, with the type `AWSService`.
-	//   - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
-	//     `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
-	//     `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
-	//     bus, and otherwise to the management account.
-	//   - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
-	//   - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
-	//     with the token's cluster id and CA fingerprint in `responseElements`.
-	//   - `UpdateRegionTrust`: the other region has a new CA.
+	// - `SendEventsToRegion`: the sender is about to send a transfer. The record is `pending`, and a crash can lose the
+	//   last second of these records. The caller is the forwarder's role, with the type `AWSService`.
+	// - `PutEventsFromRegion`: the receiver has accepted events. The caller's `arn` is
+	//   `arn:aws:iam:REGION:ACCOUNT:role/NAME`, its `userName` is `REGION:ACCOUNT`, and its `origin` is
+	//   `REGION/CLUSTER_ID`. It has no `accountId`. The record belongs to the bus's owner if the acceptance lists the
+	//   bus, and otherwise to the management account.
+	// - `CheckRegionAccess`: a summary of the health checks of forwarders that passed.
+	// - `PairRegionLink`: the cluster and CA that answered a link token. The receiver records `RedeemRegionLinkToken`,
+	//   with the token's cluster id and CA fingerprint in `responseElements`.
+	// - `UpdateRegionTrust`: the other region has a new CA.
 	//
 	// A transfer's parameters are `eventBusArn`, `ruleArn`, `entryCount` and `eventIds`. The receiver's ids include
 	// repeats, and events that match no rule. A refused transfer has `failedEntryCount` and `refusalCode` in

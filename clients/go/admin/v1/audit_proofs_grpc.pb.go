@@ -72,24 +72,24 @@ type AuditProofsClient interface {
 	// Asks every node for the size and root of its logs, and signs them together with their anchors. The logs of removed
 	// nodes come from their copies. The manifest's text has these lines:
 	//
-	//   - `bascule audit manifest v1`
-	//   - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
-	//     restore or a recovery increases the incarnation.
-	//   - The time, in milliseconds since 1970.
-	//   - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
+	// - `bascule audit manifest v1`
+	// - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
+	//   restore or a recovery increases the incarnation.
+	// - The time, in milliseconds since 1970.
+	// - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
 	//
 	// The fields of a log's line are:
 	//
-	//   - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
-	//     plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
-	//     manifests.
-	//   - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
-	//     has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
-	//   - `FIRST`: the number of expired records.
-	//   - `SIZE` and `ROOT`: as in the checkpoint.
-	//   - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
-	//     `FIRST`. An anchor never moves back.
-	//   - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
+	// - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
+	//   plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
+	//   manifests.
+	// - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
+	//   has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
+	// - `FIRST`: the number of expired records.
+	// - `SIZE` and `ROOT`: as in the checkpoint.
+	// - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
+	//   `FIRST`. An anchor never moves back.
+	// - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
 	//
 	// A present log is followed by one `unavailable` line of the same name for each gap. In that line, `FIRST` is the
 	// record after the gap, and `SIZE` is one more. Both are 0 if the log's end is unknown.
@@ -205,24 +205,24 @@ type AuditProofsServer interface {
 	// Asks every node for the size and root of its logs, and signs them together with their anchors. The logs of removed
 	// nodes come from their copies. The manifest's text has these lines:
 	//
-	//   - `bascule audit manifest v1`
-	//   - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
-	//     restore or a recovery increases the incarnation.
-	//   - The time, in milliseconds since 1970.
-	//   - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
+	// - `bascule audit manifest v1`
+	// - `bascule/CLUSTER/INCARNATION`. This line, a `/` and a log's name form the origin of that log's checkpoint. A
+	//   restore or a recovery increases the incarnation.
+	// - The time, in milliseconds since 1970.
+	// - For each log, `NAME STATE FIRST SIZE ROOT ANCHOR-SIZE ANCHOR-ROOT MISMATCH-SIZE`.
 	//
 	// The fields of a log's line are:
 	//
-	//   - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
-	//     plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
-	//     manifests.
-	//   - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
-	//     has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
-	//   - `FIRST`: the number of expired records.
-	//   - `SIZE` and `ROOT`: as in the checkpoint.
-	//   - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
-	//     `FIRST`. An anchor never moves back.
-	//   - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
+	// - `NAME`: a name such as `node-1/management`. After a restore, a log of the original cluster gets the node's id
+	//   plus 1,000,000 times the incarnation. It ends where the backup was taken, and continues the original's earlier
+	//   manifests.
+	// - `STATE`: `present`, `unavailable` or `removed`. Only present logs have files. A log is `removed` once its node
+	//   has been gone for longer than the retention. A removed log is a finding if `FIRST` is below `ANCHOR-SIZE`.
+	// - `FIRST`: the number of expired records.
+	// - `SIZE` and `ROOT`: as in the checkpoint.
+	// - `ANCHOR-SIZE` and `ANCHOR-ROOT`: the anchor, or the empty tree. The anchor is not checked if its size is below
+	//   `FIRST`. An anchor never moves back.
+	// - `MISMATCH-SIZE`: the size of the latest anchor that the node found its log not to match, or 0.
 	//
 	// A present log is followed by one `unavailable` line of the same name for each gap. In that line, `FIRST` is the
 	// record after the gap, and `SIZE` is one more. Both are 0 if the log's end is unknown.

@@ -44,45 +44,45 @@ type ConsoleClient interface {
 	//
 	// The console's pages need these permissions:
 	//
-	//   - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//     `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
-	//   - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
-	//     also needs `events:TestEventPattern` and the actions of the page Events.
-	//   - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
-	//   - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
-	//   - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
-	//   - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
-	//     `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
-	//   - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
-	//     `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
-	//   - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
-	//     and `events:ListConnections`.
-	//   - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
-	//   - Archives: `events:ListArchives` and `events:ListReplays`.
-	//   - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
-	//   - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
-	//   - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
-	//   - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
-	//   - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
-	//   - Audit log: `cloudtrail:LookupEvents`.
-	//   - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
+	//   also needs `events:TestEventPattern` and the actions of the page Events.
+	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
+	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
+	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
+	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
+	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	// - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
+	//   and `events:ListConnections`.
+	// - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
+	// - Archives: `events:ListArchives` and `events:ListReplays`.
+	// - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
+	// - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
+	// - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
+	// - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
+	// - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
+	// - Audit log: `cloudtrail:LookupEvents`.
+	// - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
 	//
 	// The console can make these changes:
 	//
-	//   - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
-	//   - Buses: put a test event.
-	//   - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
-	//     page can create a target's missing queue, or let its role deliver.
-	//   - Events: resend to a target, redrive, put again, and release from quarantine.
-	//   - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
-	//   - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
-	//   - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
-	//   - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
-	//   - Webhook sources: create, edit, pause, resume, replace the secret and delete.
-	//   - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
-	//   - Quotas: set an account's quotas, and the quotas on the numbers of resources.
-	//   - Replays: start, pause, resume and cancel.
-	//   - The cluster: drain and resume a node, pause and resume a link, and enable a key.
+	// - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
+	// - Buses: put a test event.
+	// - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
+	//   page can create a target's missing queue, or let its role deliver.
+	// - Events: resend to a target, redrive, put again, and release from quarantine.
+	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
+	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
+	// - Webhook sources: create, edit, pause, resume, replace the secret and delete.
+	// - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
+	// - Quotas: set an account's quotas, and the quotas on the numbers of resources.
+	// - Replays: start, pause, resume and cancel.
+	// - The cluster: drain and resume a node, pause and resume a link, and enable a key.
 	//
 	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
 	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its
@@ -135,45 +135,45 @@ type ConsoleServer interface {
 	//
 	// The console's pages need these permissions:
 	//
-	//   - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//     `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
-	//   - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
-	//     also needs `events:TestEventPattern` and the actions of the page Events.
-	//   - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
-	//   - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
-	//   - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
-	//   - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
-	//     `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
-	//   - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
-	//     `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
-	//   - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
-	//     and `events:ListConnections`.
-	//   - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
-	//   - Archives: `events:ListArchives` and `events:ListReplays`.
-	//   - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
-	//   - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
-	//   - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
-	//   - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
-	//   - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
-	//   - Audit log: `cloudtrail:LookupEvents`.
-	//   - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
+	//   also needs `events:TestEventPattern` and the actions of the page Events.
+	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
+	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
+	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
+	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
+	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	// - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
+	//   and `events:ListConnections`.
+	// - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
+	// - Archives: `events:ListArchives` and `events:ListReplays`.
+	// - Schemas: `schemas:List*` and `schemas:DescribeSchema`.
+	// - Validators: `bascule:ListValidators`, `bascule:DescribeValidator` and `bascule:ListDeadLetters`.
+	// - Access: `iam:SimulatePrincipalPolicy`, `cloudtrail:LookupEvents` and `bascule:AnalyzeAccess`.
+	// - Encryption keys: `kms:ListKeys` and `kms:DescribeKey`.
+	// - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
+	// - Audit log: `cloudtrail:LookupEvents`.
+	// - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
 	//
 	// The console can make these changes:
 	//
-	//   - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
-	//   - Buses: put a test event.
-	//   - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
-	//     page can create a target's missing queue, or let its role deliver.
-	//   - Events: resend to a target, redrive, put again, and release from quarantine.
-	//   - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
-	//   - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
-	//   - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
-	//   - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
-	//   - Webhook sources: create, edit, pause, resume, replace the secret and delete.
-	//   - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
-	//   - Quotas: set an account's quotas, and the quotas on the numbers of resources.
-	//   - Replays: start, pause, resume and cancel.
-	//   - The cluster: drain and resume a node, pause and resume a link, and enable a key.
+	// - Rules: create, edit, enable and disable. An event's page can copy a rule to another bus.
+	// - Buses: put a test event.
+	// - Targets: add, edit, pause, resume and test. Retry or give up the event that blocks an ordering key. An event's
+	//   page can create a target's missing queue, or let its role deliver.
+	// - Events: resend to a target, redrive, put again, and release from quarantine.
+	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
+	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
+	// - Webhook sources: create, edit, pause, resume, replace the secret and delete.
+	// - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
+	// - Quotas: set an account's quotas, and the quotas on the numbers of resources.
+	// - Replays: start, pause, resume and cancel.
+	// - The cluster: drain and resume a node, pause and resume a link, and enable a key.
 	//
 	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
 	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its

@@ -55,11 +55,11 @@ type DeadLettersClient interface {
 	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller
 	// needs:
 	//
-	//   - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
-	//   - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
-	//   - `kms:Decrypt` on the keys of the queue and the bus.
-	//   - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
-	//     caller must not be denied any event there.
+	// - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
+	// - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
+	// - `kms:Decrypt` on the keys of the queue and the bus.
+	// - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
+	//   caller must not be denied any event there.
 	RedriveDeadLetterQueue(ctx context.Context, in *RedriveDeadLetterQueueRequest, opts ...grpc.CallOption) (*RedriveDeadLetterQueueResponse, error)
 	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is
 	// empty.
@@ -142,11 +142,11 @@ type DeadLettersServer interface {
 	// makes it pending. All other messages stay untouched, including those from a sender or a move task. The caller
 	// needs:
 	//
-	//   - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
-	//   - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
-	//   - `kms:Decrypt` on the keys of the queue and the bus.
-	//   - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
-	//     caller must not be denied any event there.
+	// - `sqs:StartMessageMoveTask`, `sqs:ReceiveMessage` and `sqs:DeleteMessage` on the queue.
+	// - `bascule:RedriveDeadLetters`, and `bascule:ListDeadLetters` with events, on the event's bus or schedule group.
+	// - `kms:Decrypt` on the keys of the queue and the bus.
+	// - All that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If the target is a bus, the
+	//   caller must not be denied any event there.
 	RedriveDeadLetterQueue(context.Context, *RedriveDeadLetterQueueRequest) (*RedriveDeadLetterQueueResponse, error)
 	// Permanently deletes dead letters of a bus. One call examines a limited number: repeat it until `next_token` is
 	// empty.

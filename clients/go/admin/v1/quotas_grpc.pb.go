@@ -57,16 +57,16 @@ type QuotasClient interface {
 	//
 	// Beyond its share of these capacities of a node, an account's calls are refused:
 	//
-	//   - With OVERLOADED: `limits.calls`, 1,024 subscriptions, 1,024 put streams, 10,000 receives, 16 event tails, 16
-	//     audit tails, and 8 MiB of waiting records for each audit log.
-	//   - With OVERLOADED, and the connection is closed: `limits.connections` of each API listener, and 512 connections to
-	//     the console. HTTP listeners share three quarters of their limit. A connection counts for the account of its
-	//     certificate, or else of its first caller. Certificates without a user count together as one more account.
-	//     While 16 refused connections are open, further ones are closed without an answer.
-	//   - With THROTTLED: 32 tests and health checks of targets, and the audit log of management calls (`AuditLogShare`).
-	//   - With LIMIT_EXCEEDED: 4,096 links to the console, and 4,096 of its sessions.
-	//   - On the AWS endpoint: 256 MiB each of large requests and large responses (status 503), and 500,000 changes that
-	//     the node remembers in order to refuse copies (`ThrottlingException`).
+	// - With OVERLOADED: `limits.calls`, 1,024 subscriptions, 1,024 put streams, 10,000 receives, 16 event tails, 16
+	//   audit tails, and 8 MiB of waiting records for each audit log.
+	// - With OVERLOADED, and the connection is closed: `limits.connections` of each API listener, and 512 connections to
+	//   the console. HTTP listeners share three quarters of their limit. A connection counts for the account of its
+	//   certificate, or else of its first caller. Certificates without a user count together as one more account.
+	//   While 16 refused connections are open, further ones are closed without an answer.
+	// - With THROTTLED: 32 tests and health checks of targets, and the audit log of management calls (`AuditLogShare`).
+	// - With LIMIT_EXCEEDED: 4,096 links to the console, and 4,096 of its sessions.
+	// - On the AWS endpoint: 256 MiB each of large requests and large responses (status 503), and 500,000 changes that
+	//   the node remembers in order to refuse copies (`ThrottlingException`).
 	//
 	// The capacity of the management audit log is its size, plus a third of the free space above `storage.refuse_free`. A
 	// share is at least a thousandth of the disk. Beyond its share, an account can add 60 KiB a minute on each node,
@@ -74,37 +74,37 @@ type QuotasClient interface {
 	//
 	// Beyond its share of these capacities, an account's work waits:
 	//
-	//   - Attempts in flight in each shard group: `delivery.max_unconfirmed_deliveries`, and 16,384 for forwarders.
-	//   - 64 MiB of events in flight to targets, and 16 checks of failing targets in each shard group.
-	//   - The node's part of a link's rate, unless other accounts leave their parts unused.
-	//   - 4,096 new events and 65,536 deliveries in the memory of each shard group. Deliveries that take over 0.2 seconds
-	//     move to disk.
-	//   - 1,024 watched empty queues for each API listener. Further queues are polled every five seconds.
+	// - Attempts in flight in each shard group: `delivery.max_unconfirmed_deliveries`, and 16,384 for forwarders.
+	// - 64 MiB of events in flight to targets, and 16 checks of failing targets in each shard group.
+	// - The node's part of a link's rate, unless other accounts leave their parts unused.
+	// - 4,096 new events and 65,536 deliveries in the memory of each shard group. Deliveries that take over 0.2 seconds
+	//   move to disk.
+	// - 1,024 watched empty queues for each API listener. Further queues are polled every five seconds.
 	//
 	// A delivery counts for the account that put its target. With more than 16 accounts, the parts for deliveries stay as
 	// large as for 16 accounts, and go to the accounts that need them first.
 	//
 	// Beyond its share of these capacities, an account gets less detail:
 	//
-	//   - Records are dropped: 32 MiB that wait for the history, 512 KiB of attempts in each shard group, 32 MiB that wait
-	//     for the delivery log, and the queues for the OTLP collector.
-	//   - Older records are deleted: `audit.data_max_mib`, `history.max_mib`, and 56 MiB of past metrics. An account may
-	//     then lose a newer record before an older one. While the disk is full, the audit log and the history do not keep
-	//     an account's reserved part.
-	//   - Refused calls are only counted: 12,000 audit records a minute.
-	//   - A count is only a lower bound: 128 counts of large queues and backlogs in progress.
-	//   - Certificates are not reported: 1,000 that expire soon, and 10,000 clients whose CA is remembered for a rotation.
-	//   - Events are not sampled: 8 MiB of samples for the discovery of schemas.
-	//   - A schema is compiled for each event: `limits.compiled_schemas_mib`.
+	// - Records are dropped: 32 MiB that wait for the history, 512 KiB of attempts in each shard group, 32 MiB that wait
+	//   for the delivery log, and the queues for the OTLP collector.
+	// - Older records are deleted: `audit.data_max_mib`, `history.max_mib`, and 56 MiB of past metrics. An account may
+	//   then lose a newer record before an older one. While the disk is full, the audit log and the history do not keep
+	//   an account's reserved part.
+	// - Refused calls are only counted: 12,000 audit records a minute.
+	// - A count is only a lower bound: 128 counts of large queues and backlogs in progress.
+	// - Certificates are not reported: 1,000 that expire soon, and 10,000 clients whose CA is remembered for a rotation.
+	// - Events are not sampled: 8 MiB of samples for the discovery of schemas.
+	// - A schema is compiled for each event: `limits.compiled_schemas_mib`.
 	//
 	// Three capacities are shared in the whole cluster:
 	//
-	//   - `limits.deduplication_ids` (`DeduplicationIds`): client tokens, resolved attempts of puts, and the ids of
-	//     webhooks, partners' events, imported findings, ordered events from other buses, and FIFO messages and receives.
-	//     Calls fail with THROTTLED.
-	//   - 360 million ids of the events of schedules, alarms, findings and the audit bus. Those events wait.
-	//   - The disk (`DiskShare`): what the accounts store, plus the free space above `storage.refuse_free`. Puts fail with
-	//     STORAGE_FULL.
+	// - `limits.deduplication_ids` (`DeduplicationIds`): client tokens, resolved attempts of puts, and the ids of
+	//   webhooks, partners' events, imported findings, ordered events from other buses, and FIFO messages and receives.
+	//   Calls fail with THROTTLED.
+	// - 360 million ids of the events of schedules, alarms, findings and the audit bus. Those events wait.
+	// - The disk (`DiskShare`): what the accounts store, plus the free space above `storage.refuse_free`. Puts fail with
+	//   STORAGE_FULL.
 	//
 	// Accounts take turns at short work. This includes changes of settings, analyses, searches, steps of replays, calls
 	// to key providers, schedules, move tasks, alarms, detectors and the writing of logs. A change that has waited for
@@ -116,12 +116,12 @@ type QuotasClient interface {
 	//
 	// Independently of shares, an overloaded node refuses puts with one of these causes:
 	//
-	//   - `puts`: the node cannot finish its open puts in half a second, or they take three quarters of `limits.calls`.
-	//     Accounts that have at least an equal part of the open puts are refused.
-	//   - `storage`: data that waits for the disk or for compaction fills three quarters of `storage.row_memory_mib`. Each
-	//     account can still put 256 KiB per second.
-	//   - `delivery`: for 10 seconds, more than 4,096 stored events of a shard group have waited for their deliveries to
-	//     start. Each account can still put 256 KiB per second.
+	// - `puts`: the node cannot finish its open puts in half a second, or they take three quarters of `limits.calls`.
+	//   Accounts that have at least an equal part of the open puts are refused.
+	// - `storage`: data that waits for the disk or for compaction fills three quarters of `storage.row_memory_mib`. Each
+	//   account can still put 256 KiB per second.
+	// - `delivery`: for 10 seconds, more than 4,096 stored events of a shard group have waited for their deliveries to
+	//   start. Each account can still put 256 KiB per second.
 	//
 	// If a write to one shard group is slow, the node sends new puts to other shard groups. Events with an ordering key
 	// or client token, and messages to FIFO queues, cannot go to another shard group. The puts in the slow write can
@@ -222,16 +222,16 @@ type QuotasServer interface {
 	//
 	// Beyond its share of these capacities of a node, an account's calls are refused:
 	//
-	//   - With OVERLOADED: `limits.calls`, 1,024 subscriptions, 1,024 put streams, 10,000 receives, 16 event tails, 16
-	//     audit tails, and 8 MiB of waiting records for each audit log.
-	//   - With OVERLOADED, and the connection is closed: `limits.connections` of each API listener, and 512 connections to
-	//     the console. HTTP listeners share three quarters of their limit. A connection counts for the account of its
-	//     certificate, or else of its first caller. Certificates without a user count together as one more account.
-	//     While 16 refused connections are open, further ones are closed without an answer.
-	//   - With THROTTLED: 32 tests and health checks of targets, and the audit log of management calls (`AuditLogShare`).
-	//   - With LIMIT_EXCEEDED: 4,096 links to the console, and 4,096 of its sessions.
-	//   - On the AWS endpoint: 256 MiB each of large requests and large responses (status 503), and 500,000 changes that
-	//     the node remembers in order to refuse copies (`ThrottlingException`).
+	// - With OVERLOADED: `limits.calls`, 1,024 subscriptions, 1,024 put streams, 10,000 receives, 16 event tails, 16
+	//   audit tails, and 8 MiB of waiting records for each audit log.
+	// - With OVERLOADED, and the connection is closed: `limits.connections` of each API listener, and 512 connections to
+	//   the console. HTTP listeners share three quarters of their limit. A connection counts for the account of its
+	//   certificate, or else of its first caller. Certificates without a user count together as one more account.
+	//   While 16 refused connections are open, further ones are closed without an answer.
+	// - With THROTTLED: 32 tests and health checks of targets, and the audit log of management calls (`AuditLogShare`).
+	// - With LIMIT_EXCEEDED: 4,096 links to the console, and 4,096 of its sessions.
+	// - On the AWS endpoint: 256 MiB each of large requests and large responses (status 503), and 500,000 changes that
+	//   the node remembers in order to refuse copies (`ThrottlingException`).
 	//
 	// The capacity of the management audit log is its size, plus a third of the free space above `storage.refuse_free`. A
 	// share is at least a thousandth of the disk. Beyond its share, an account can add 60 KiB a minute on each node,
@@ -239,37 +239,37 @@ type QuotasServer interface {
 	//
 	// Beyond its share of these capacities, an account's work waits:
 	//
-	//   - Attempts in flight in each shard group: `delivery.max_unconfirmed_deliveries`, and 16,384 for forwarders.
-	//   - 64 MiB of events in flight to targets, and 16 checks of failing targets in each shard group.
-	//   - The node's part of a link's rate, unless other accounts leave their parts unused.
-	//   - 4,096 new events and 65,536 deliveries in the memory of each shard group. Deliveries that take over 0.2 seconds
-	//     move to disk.
-	//   - 1,024 watched empty queues for each API listener. Further queues are polled every five seconds.
+	// - Attempts in flight in each shard group: `delivery.max_unconfirmed_deliveries`, and 16,384 for forwarders.
+	// - 64 MiB of events in flight to targets, and 16 checks of failing targets in each shard group.
+	// - The node's part of a link's rate, unless other accounts leave their parts unused.
+	// - 4,096 new events and 65,536 deliveries in the memory of each shard group. Deliveries that take over 0.2 seconds
+	//   move to disk.
+	// - 1,024 watched empty queues for each API listener. Further queues are polled every five seconds.
 	//
 	// A delivery counts for the account that put its target. With more than 16 accounts, the parts for deliveries stay as
 	// large as for 16 accounts, and go to the accounts that need them first.
 	//
 	// Beyond its share of these capacities, an account gets less detail:
 	//
-	//   - Records are dropped: 32 MiB that wait for the history, 512 KiB of attempts in each shard group, 32 MiB that wait
-	//     for the delivery log, and the queues for the OTLP collector.
-	//   - Older records are deleted: `audit.data_max_mib`, `history.max_mib`, and 56 MiB of past metrics. An account may
-	//     then lose a newer record before an older one. While the disk is full, the audit log and the history do not keep
-	//     an account's reserved part.
-	//   - Refused calls are only counted: 12,000 audit records a minute.
-	//   - A count is only a lower bound: 128 counts of large queues and backlogs in progress.
-	//   - Certificates are not reported: 1,000 that expire soon, and 10,000 clients whose CA is remembered for a rotation.
-	//   - Events are not sampled: 8 MiB of samples for the discovery of schemas.
-	//   - A schema is compiled for each event: `limits.compiled_schemas_mib`.
+	// - Records are dropped: 32 MiB that wait for the history, 512 KiB of attempts in each shard group, 32 MiB that wait
+	//   for the delivery log, and the queues for the OTLP collector.
+	// - Older records are deleted: `audit.data_max_mib`, `history.max_mib`, and 56 MiB of past metrics. An account may
+	//   then lose a newer record before an older one. While the disk is full, the audit log and the history do not keep
+	//   an account's reserved part.
+	// - Refused calls are only counted: 12,000 audit records a minute.
+	// - A count is only a lower bound: 128 counts of large queues and backlogs in progress.
+	// - Certificates are not reported: 1,000 that expire soon, and 10,000 clients whose CA is remembered for a rotation.
+	// - Events are not sampled: 8 MiB of samples for the discovery of schemas.
+	// - A schema is compiled for each event: `limits.compiled_schemas_mib`.
 	//
 	// Three capacities are shared in the whole cluster:
 	//
-	//   - `limits.deduplication_ids` (`DeduplicationIds`): client tokens, resolved attempts of puts, and the ids of
-	//     webhooks, partners' events, imported findings, ordered events from other buses, and FIFO messages and receives.
-	//     Calls fail with THROTTLED.
-	//   - 360 million ids of the events of schedules, alarms, findings and the audit bus. Those events wait.
-	//   - The disk (`DiskShare`): what the accounts store, plus the free space above `storage.refuse_free`. Puts fail with
-	//     STORAGE_FULL.
+	// - `limits.deduplication_ids` (`DeduplicationIds`): client tokens, resolved attempts of puts, and the ids of
+	//   webhooks, partners' events, imported findings, ordered events from other buses, and FIFO messages and receives.
+	//   Calls fail with THROTTLED.
+	// - 360 million ids of the events of schedules, alarms, findings and the audit bus. Those events wait.
+	// - The disk (`DiskShare`): what the accounts store, plus the free space above `storage.refuse_free`. Puts fail with
+	//   STORAGE_FULL.
 	//
 	// Accounts take turns at short work. This includes changes of settings, analyses, searches, steps of replays, calls
 	// to key providers, schedules, move tasks, alarms, detectors and the writing of logs. A change that has waited for
@@ -281,12 +281,12 @@ type QuotasServer interface {
 	//
 	// Independently of shares, an overloaded node refuses puts with one of these causes:
 	//
-	//   - `puts`: the node cannot finish its open puts in half a second, or they take three quarters of `limits.calls`.
-	//     Accounts that have at least an equal part of the open puts are refused.
-	//   - `storage`: data that waits for the disk or for compaction fills three quarters of `storage.row_memory_mib`. Each
-	//     account can still put 256 KiB per second.
-	//   - `delivery`: for 10 seconds, more than 4,096 stored events of a shard group have waited for their deliveries to
-	//     start. Each account can still put 256 KiB per second.
+	// - `puts`: the node cannot finish its open puts in half a second, or they take three quarters of `limits.calls`.
+	//   Accounts that have at least an equal part of the open puts are refused.
+	// - `storage`: data that waits for the disk or for compaction fills three quarters of `storage.row_memory_mib`. Each
+	//   account can still put 256 KiB per second.
+	// - `delivery`: for 10 seconds, more than 4,096 stored events of a shard group have waited for their deliveries to
+	//   start. Each account can still put 256 KiB per second.
 	//
 	// If a write to one shard group is slow, the node sends new puts to other shard groups. Events with an ordering key
 	// or client token, and messages to FIFO queues, cannot go to another shard group. The puts in the slow write can

@@ -40,14 +40,14 @@ type RoleTokensClient interface {
 	//
 	// A token has these claims:
 	//
-	//   - `iss` is `delivery.token_issuer`.
-	//   - `sub` is the role's ARN.
-	//   - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
-	//   - `aud` is the connection's audience.
-	//   - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
-	//   - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
-	//     replays. gRPC services and brokers may see the same token for a minute.
-	//   - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
+	// - `iss` is `delivery.token_issuer`.
+	// - `sub` is the role's ARN.
+	// - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
+	// - `aud` is the connection's audience.
+	// - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
+	// - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
+	//   replays. gRPC services and brokers may see the same token for a minute.
+	// - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
 	//
 	// No call returns a token. A target gets a token only if `events.amazonaws.com` may assume its role, and the role may
 	// invoke the target. After a change of the role or of policies, nodes drop the tokens, AWS sessions and broker logins
@@ -116,14 +116,14 @@ type RoleTokensServer interface {
 	//
 	// A token has these claims:
 	//
-	//   - `iss` is `delivery.token_issuer`.
-	//   - `sub` is the role's ARN.
-	//   - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
-	//   - `aud` is the connection's audience.
-	//   - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
-	//   - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
-	//     replays. gRPC services and brokers may see the same token for a minute.
-	//   - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
+	// - `iss` is `delivery.token_issuer`.
+	// - `sub` is the role's ARN.
+	// - `role_id` is the role's unique id. Test it to refuse a later role with the same name.
+	// - `aud` is the connection's audience.
+	// - `iat` is the time of issue. `nbf` is a minute earlier, and `exp` is five minutes later.
+	// - `jti` is a random id. A webhook gets a new token with each request, so it can remember each `jti` to detect
+	//   replays. gRPC services and brokers may see the same token for a minute.
+	// - `account` is the rule's account, `rule` is the rule's ARN, and `target` is the target's ARN.
 	//
 	// No call returns a token. A target gets a token only if `events.amazonaws.com` may assume its role, and the role may
 	// invoke the target. After a change of the role or of policies, nodes drop the tokens, AWS sessions and broker logins

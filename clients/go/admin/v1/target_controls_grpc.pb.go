@@ -53,9 +53,9 @@ type TargetControlsClient interface {
 	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
 	// the circuit breaker and makes all waiting retries due.
 	//
-	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
-	//     the target is a bus, the caller must not be denied any event there.
-	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
+	// - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
+	//   the target is a bus, the caller must not be denied any event there.
+	// - If another account added the target, the target must have no role, and you must be allowed to invoke it.
 	//
 	// The CLI retries this call only if it knows that the first attempt had no effect.
 	TestTarget(ctx context.Context, in *TestTargetRequest, opts ...grpc.CallOption) (*TestTargetResponse, error)
@@ -76,17 +76,17 @@ type TargetControlsClient interface {
 	//
 	// The check depends on the kind of target:
 	//
-	//   - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
-	//   - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
-	//   - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
-	//     role.
-	//   - A log group is not checked. It counts as healthy once an attempt has succeeded.
-	//   - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
-	//   - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
-	//     `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
-	//   - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
-	//     user may publish to `$JS.API.STREAM.NAMES`.
-	//   - A gRPC service gets a call without events.
+	// - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
+	// - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
+	// - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
+	//   role.
+	// - A log group is not checked. It counts as healthy once an attempt has succeeded.
+	// - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
+	// - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
+	//   `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
+	// - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
+	//   user may publish to `$JS.API.STREAM.NAMES`.
+	// - A gRPC service gets a call without events.
 	//
 	// A failed attempt counts until a later attempt or test succeeds. For a built-in queue that has taken events, it
 	// counts for five minutes, because most deliveries there need no attempt. After a restart or a change of leader, a
@@ -208,9 +208,9 @@ type TargetControlsServer interface {
 	// uses the target's input transformation and role, and does not change the target's counts. A successful test closes
 	// the circuit breaker and makes all waiting retries due.
 	//
-	//   - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
-	//     the target is a bus, the caller must not be denied any event there.
-	//   - If another account added the target, the target must have no role, and you must be allowed to invoke it.
+	// - The caller also needs all that PutTargets needs for the target, except an `Allow` on the dead-letter queue. If
+	//   the target is a bus, the caller must not be denied any event there.
+	// - If another account added the target, the target must have no role, and you must be allowed to invoke it.
 	//
 	// The CLI retries this call only if it knows that the first attempt had no effect.
 	TestTarget(context.Context, *TestTargetRequest) (*TestTargetResponse, error)
@@ -231,17 +231,17 @@ type TargetControlsServer interface {
 	//
 	// The check depends on the kind of target:
 	//
-	//   - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
-	//   - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
-	//   - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
-	//     role.
-	//   - A log group is not checked. It counts as healthy once an attempt has succeeded.
-	//   - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
-	//   - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
-	//     `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
-	//   - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
-	//     user may publish to `$JS.API.STREAM.NAMES`.
-	//   - A gRPC service gets a call without events.
+	// - A built-in queue or bus must exist. A queue with a size limit must have room for a message of 256 bytes.
+	// - An API destination must accept a TLS connection. An OAuth token is fetched if it needs one.
+	// - For a forwarder, the other region must answer and accept the account and the bus. The bus's policy must allow the
+	//   role.
+	// - A log group is not checked. It counts as healthy once an attempt has succeeded.
+	// - Lambda gets an `Invoke` as a dry run. API Gateway must accept a connection.
+	// - Other targets in AWS get `DescribeStateMachine`, `GetTopicAttributes`, `GetQueueUrl`, `DescribeStreamSummary` or
+	//   `DescribeEventBus`. If AWS denies that call, the status is UNKNOWN.
+	// - A broker must accept the login. For RabbitMQ, the exchange must exist. For NATS, the stream must exist, if the
+	//   user may publish to `$JS.API.STREAM.NAMES`.
+	// - A gRPC service gets a call without events.
 	//
 	// A failed attempt counts until a later attempt or test succeeds. For a built-in queue that has taken events, it
 	// counts for five minutes, because most deliveries there need no attempt. After a restart or a change of leader, a

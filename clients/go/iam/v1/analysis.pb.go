@@ -176,23 +176,23 @@ type AccessFinding struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What was found: a code of `PolicyWarning`, or one of the following. More codes may be added.
 	//
-	//   - `ALLOWED`: a principal of the account can perform the action.
-	//   - `PUBLIC_ACCESS`: the policy admits a caller whose account, organization and unique id it does not mention. This
-	//     includes every account of another region, and a test of `sub` that all subjects pass, such as
-	//     `system:serviceaccount:*`.
-	//   - `OUTSIDE_ORGANIZATION`: the policy admits another organization, an account outside yours, or some subjects of an
-	//     OpenID Connect provider. A bus's webhook sources have this code too.
-	//   - `OTHER_ACCOUNT`: the policy admits your organization, or another account in it. A bus's partner has this code
-	//     too. Only the management account may learn which accounts exist. In other accounts, offline and in warnings,
-	//     every named account has this code.
-	//   - `OTHER_REGION`: the policy admits an account, role or organization of another region, even if that region is not
-	//     linked.
-	//   - `NO_POLICY`: a custom bus has no policy.
-	//   - `OPEN_SETTING`: a cluster setting is off that new clusters have. The message has the command that turns it on.
-	//   - `NEW_ACCESS`: the new document allows a request that the previous document does not allow.
-	//   - `DENY_REMOVED`: the new document no longer denies a request.
-	//   - `UNUSED_ACCESS`: the audit log shows no use of a permission.
-	//   - `PASS_ROLE_ESCALATION`: a principal gains permissions by passing a role.
+	// - `ALLOWED`: a principal of the account can perform the action.
+	// - `PUBLIC_ACCESS`: the policy admits a caller whose account, organization and unique id it does not mention. This
+	//   includes every account of another region, and a test of `sub` that all subjects pass, such as
+	//   `system:serviceaccount:*`.
+	// - `OUTSIDE_ORGANIZATION`: the policy admits another organization, an account outside yours, or some subjects of an
+	//   OpenID Connect provider. A bus's webhook sources have this code too.
+	// - `OTHER_ACCOUNT`: the policy admits your organization, or another account in it. A bus's partner has this code
+	//   too. Only the management account may learn which accounts exist. In other accounts, offline and in warnings,
+	//   every named account has this code.
+	// - `OTHER_REGION`: the policy admits an account, role or organization of another region, even if that region is not
+	//   linked.
+	// - `NO_POLICY`: a custom bus has no policy.
+	// - `OPEN_SETTING`: a cluster setting is off that new clusters have. The message has the command that turns it on.
+	// - `NEW_ACCESS`: the new document allows a request that the previous document does not allow.
+	// - `DENY_REMOVED`: the new document no longer denies a request.
+	// - `UNUSED_ACCESS`: the audit log shows no use of a permission.
+	// - `PASS_ROLE_ESCALATION`: a principal gains permissions by passing a role.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// Whether the analysis could neither show nor rule out the finding. The message says why.
 	//

@@ -51,13 +51,13 @@ type AnalysisClient interface {
 	// that can import, redrive or resend events on the bus is listed too. An entrance is undecided if a `Deny` tests the
 	// time, the content of an audit record, or who a partner's caller is. Policies see the entrances as follows:
 	//
-	//   - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
-	//     the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
-	//   - A partner's caller is seen as itself. Its own policies and service control policies count only for
-	//     `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
-	//   - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
-	//   - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
-	//     apply, but session policies do not.
+	// - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
+	//   the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
+	// - A partner's caller is seen as itself. Its own policies and service control policies count only for
+	//   `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
+	// - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
+	// - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
+	//   apply, but session policies do not.
 	//
 	// For a webhook source, a partner's caller or a service, `aws:SourceArn` is the webhook source, event source, rule,
 	// detector, alarm, audit bus or source queue. `aws:SourceAccount`, `aws:SourceOrgID` and `aws:SourceOrgPaths`
@@ -87,12 +87,12 @@ type AnalysisClient interface {
 	// account's side is decided. If the draft changes a statement that may apply to a call, the call is undecided in
 	// these cases:
 	//
-	//   - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
-	//     a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
-	//     decision depends on such a key, the recorded decision is used instead.
-	//   - The decision depends on another account's tags or organization path.
-	//   - The caller is a web identity, a webhook source, another region or a deleted principal.
-	//   - The call is a denial that the log only counted.
+	// - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
+	//   a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
+	//   decision depends on such a key, the recorded decision is used instead.
+	// - The decision depends on another account's tags or organization path.
+	// - The caller is a web identity, a webhook source, another region or a deleted principal.
+	// - The call is a denial that the log only counted.
 	//
 	// A trial does not cover:
 	//
@@ -208,13 +208,13 @@ type AnalysisServer interface {
 	// that can import, redrive or resend events on the bus is listed too. An entrance is undecided if a `Deny` tests the
 	// time, the content of an audit record, or who a partner's caller is. Policies see the entrances as follows:
 	//
-	//   - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
-	//     the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
-	//   - A partner's caller is seen as itself. Its own policies and service control policies count only for
-	//     `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
-	//   - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
-	//   - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
-	//     apply, but session policies do not.
+	// - A webhook source is a user of its account, without tags. `aws:PrincipalArn`, `aws:username` and `aws:userid` are
+	//   the source's ARN. `aws:SourceIp` is the address of the sender or its proxy. Service control policies apply.
+	// - A partner's caller is seen as itself. Its own policies and service control policies count only for
+	//   `events:PutPartnerEvents` on the event source. A resource control policy can also deny that action on the bus.
+	// - A service is a member of the account, so a `Deny` for other accounts or organizations does not stop it.
+	// - A replay or move task is the caller that started it, with the tags and address of that call. Today's policies
+	//   apply, but session policies do not.
 	//
 	// For a webhook source, a partner's caller or a service, `aws:SourceArn` is the webhook source, event source, rule,
 	// detector, alarm, audit bus or source queue. `aws:SourceAccount`, `aws:SourceOrgID` and `aws:SourceOrgPaths`
@@ -244,12 +244,12 @@ type AnalysisServer interface {
 	// account's side is decided. If the draft changes a statement that may apply to a call, the call is undecided in
 	// these cases:
 	//
-	//   - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
-	//     a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
-	//     decision depends on such a key, the recorded decision is used instead.
-	//   - The decision depends on another account's tags or organization path.
-	//   - The caller is a web identity, a webhook source, another region or a deleted principal.
-	//   - The call is a denial that the log only counted.
+	// - The decision depends on a key that audit records lack. These keys are `events:source` and `events:detail-type` of
+	//   a put, request tags, session tags, and other keys from the request such as `sts:ExternalId`. If only today's
+	//   decision depends on such a key, the recorded decision is used instead.
+	// - The decision depends on another account's tags or organization path.
+	// - The caller is a web identity, a webhook source, another region or a deleted principal.
+	// - The call is a denial that the log only counted.
 	//
 	// A trial does not cover:
 	//

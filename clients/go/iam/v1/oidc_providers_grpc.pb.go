@@ -42,11 +42,11 @@ type OidcProvidersClient interface {
 	// Trust policies and resource control policies can test the token's claims. The role's own policies cannot. AWS
 	// offers only some claims of some issuers, but Bascule has these keys for every issuer:
 	//
-	//   - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
-	//     provider.
-	//   - `ISSUER:oaud` is the token's `aud`.
-	//   - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
-	//     claim that is an object satisfies no `Allow` and every `Deny`.
+	// - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
+	//   provider.
+	// - `ISSUER:oaud` is the token's `aud`.
+	// - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
+	//   claim that is an object satisfies no `Allow` and every `Deny`.
 	//
 	// Some issuers have one URL for all their customers, such as GitHub Actions, GitLab.com, HCP Terraform and Buildkite.
 	// Each `Allow` for such an issuer must limit `sub`, or the claim that the error names. Otherwise the trust policy is
@@ -143,11 +143,11 @@ type OidcProvidersServer interface {
 	// Trust policies and resource control policies can test the token's claims. The role's own policies cannot. AWS
 	// offers only some claims of some issuers, but Bascule has these keys for every issuer:
 	//
-	//   - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
-	//     provider.
-	//   - `ISSUER:oaud` is the token's `aud`.
-	//   - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
-	//     claim that is an object satisfies no `Allow` and every `Deny`.
+	// - `ISSUER:aud` is the token's `azp` if it has one, or else its `aud`. The value must be a client id of the
+	//   provider.
+	// - `ISSUER:oaud` is the token's `aud`.
+	// - `ISSUER:CLAIM` is any other claim, such as `sub` or `repository_owner_id`. Test a list with `ForAnyValue:`. A
+	//   claim that is an object satisfies no `Allow` and every `Deny`.
 	//
 	// Some issuers have one URL for all their customers, such as GitHub Actions, GitLab.com, HCP Terraform and Buildkite.
 	// Each `Allow` for such an issuer must limit `sub`, or the claim that the error names. Otherwise the trust policy is

@@ -44,11 +44,11 @@ type SessionsClient interface {
 	// A workload with an OpenID Connect token can get a session as a client certificate. Send a `POST` to the AWS
 	// endpoint with the header `X-Amz-Target: Bascule.AssumeRoleWithWebIdentity` and no signature:
 	//
-	//   - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
-	//     as for STS.
-	//   - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
-	//     command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
-	//   - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
+	// - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
+	//   as for STS.
+	// - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
+	//   command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
+	// - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
 	//
 	// Such a certificate also works on the AWS endpoint, but its holder cannot assume another role. It stops working when
 	// the session ends, when you revoke the certificate, or when the session's root key is retired. The audit log records
@@ -105,11 +105,11 @@ type SessionsServer interface {
 	// A workload with an OpenID Connect token can get a session as a client certificate. Send a `POST` to the AWS
 	// endpoint with the header `X-Amz-Target: Bascule.AssumeRoleWithWebIdentity` and no signature:
 	//
-	//   - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
-	//     as for STS.
-	//   - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
-	//     command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
-	//   - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
+	// - The body is a JSON object with `RoleArn`, `RoleSessionName`, `WebIdentityToken` and optionally `DurationSeconds`,
+	//   as for STS.
+	// - The body also has `CertificateRequest`: a request in PEM for a P-256 key, without subject or extensions. The
+	//   command `openssl req -config /dev/null -new -key KEY -subj /` writes one.
+	// - The response has `Certificate`, `CaCertificates`, `AssumedRoleArn` and `Expiration`.
 	//
 	// Such a certificate also works on the AWS endpoint, but its holder cannot assume another role. It stops working when
 	// the session ends, when you revoke the certificate, or when the session's root key is retired. The audit log records

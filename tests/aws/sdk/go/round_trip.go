@@ -112,8 +112,7 @@ func expect[T comparable](expected, found T) {
 }
 
 func expectFailure[E error](err error) {
-	var expected E
-	if !errors.As(err, &expected) {
+	if expected, ok := errors.AsType[E](err); !ok {
 		log.Panicf("expected %T, but found %v", expected, err)
 	}
 }
