@@ -13,8 +13,6 @@ final class Background {
 
     /** Creates a thread that does not keep the JVM alive. */
     static Thread thread(String name, Runnable task) {
-        var thread = new Thread(task, name);
-        thread.setDaemon(true);
-        return thread;
+        return Thread.ofPlatform().name(name).daemon().unstarted(task);
     }
 }

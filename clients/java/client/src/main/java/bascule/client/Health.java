@@ -41,7 +41,7 @@ final class Health {
     }
 
     synchronized void failed(long now) {
-        avoidMs = Math.min(Math.max(AVOID_FIRST_MS, avoidMs * 2), AVOID_MAX_MS);
+        avoidMs = Math.clamp(avoidMs * 2, AVOID_FIRST_MS, AVOID_MAX_MS);
         avoidUntil = now + avoidMs;
     }
 

@@ -68,7 +68,7 @@ final class Pool {
                     throw BasculeException.closed().after(outcomeUnknown);
                 }
                 renew.run();
-                boolean endsRound = endpoint == order.get(order.size() - 1);
+                boolean endsRound = endpoint == order.getLast();
                 try {
                     long leftMs = callMs - (Endpoint.now() - start);
                     long limitMs = round == 1 && !endsRound ? Math.min(firstAttemptsMs, leftMs) : leftMs;

@@ -43,7 +43,7 @@ record Settings(List<URI> endpoints, Path ca, Path certificate, Path key) {
     static TomlTable table(Path file, String text) {
         TomlParseResult table = Toml.parse(text);
         if (table.hasErrors()) {
-            int line = table.errors().get(0).position().line();
+            int line = table.errors().getFirst().position().line();
             throw BasculeException.context(
                     file, "line " + line + " is not valid TOML; write each setting as name = \"value\"");
         }
