@@ -44,8 +44,7 @@ export async function consume(
 
 /** Also ends when a worker does. A second signal has its usual effect, because the listeners are removed. */
 async function untilStopped(workers: Promise<void>[], signal: AbortSignal | undefined): Promise<void> {
-  let stop = (): void => undefined;
-  const stopped = new Promise<void>((resolve) => (stop = resolve));
+  const { promise: stopped, resolve: stop } = Promise.withResolvers<unknown>();
   if (signal) signal.addEventListener("abort", stop);
   else process.on("SIGINT", stop).on("SIGTERM", stop);
   try {

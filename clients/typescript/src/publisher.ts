@@ -99,8 +99,7 @@ export class Publisher {
 
   #add(entry: PutEventsRequestEntry): Promise<string> {
     return new Promise((resolve, reject) => {
-      let done = (): void => undefined;
-      const pending = new Promise<void>((resolve) => (done = resolve));
+      const { promise: pending, resolve: done }: PromiseWithResolvers<void> = Promise.withResolvers();
       this.#batches.add(entry, (outcome) => {
         if (typeof outcome === "string") resolve(outcome);
         else reject(outcome);

@@ -79,7 +79,7 @@ function checkText(value: unknown, path: string): string {
   if (typeof value === "number" || typeof value === "bigint" || typeof value === "boolean") return String(value);
   const isList = Array.isArray(value) || (ArrayBuffer.isView(value) && !Buffer.isBuffer(value));
   if (typeof value === "object" && value !== null && "toString" in value && !isList) {
-    const text: unknown = typeof value.toString === "function" && (value as { toString(): unknown }).toString();
+    const text = typeof value.toString === "function" && (value as { toString(): unknown }).toString();
     if (typeof text === "string" && !/^\[object \w+\]$/.test(text)) return text;
   }
   throw misfit(path, kindOf(value), "a string; for JSON, use JSON.stringify");
