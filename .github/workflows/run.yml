@@ -31,29 +31,45 @@ jobs:
         ~/.cache/bascule/build-*/debug/build
         ~/.cache/bascule/build-*/debug/deps
     steps:
-      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           # Tests of compatibility build earlier releases from the history.
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$PWD"
-      # `./x` installs no toolchain, and would leave out the clients and peers that need one. The cache uses zstd.
-      - run: apt-get update && apt-get install -y --no-install-recommends default-jdk-headless maven iproute2 zstd
-      - uses: actions/setup-go@d35c59abb061a4a6fb18e82ac0862c26744d6ab5 # v5.5.0
+      # `./x` installs the Rust of rust-toolchain.toml and the Python of .python-version. It installs no other toolchain,
+      # and would leave out the clients and peers that need one. The cache uses zstd.
+      - run: apt-get update && apt-get install -y --no-install-recommends maven iproute2 zstd
+      - name: Fetch Maven 3.10 with Debian's older one
+        working-directory: /tmp
+        run: |
+          mvn --batch-mode --quiet org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy \
+            "-Dartifact=org.apache.maven:apache-maven:$VERSION:tar.gz:bin" -DoutputDirectory=.
+          tar -xzf "apache-maven-$VERSION-bin.tar.gz" -C /opt
+          echo "/opt/apache-maven-$VERSION/bin" >>"$GITHUB_PATH"
+        env:
+          VERSION: 3.10.3
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          java-version: 25
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with:
           go-version-file: clients/go/go.mod
           cache: false
-      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.7
-      - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
+      - run: go install github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
-          node-version: 20
+          node-version: 26
+          package-manager-cache: false
       - id: cache
-        uses: actions/cache/restore@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        uses: actions/cache/restore@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ${{ env.CACHED_PATHS }}
           key: >-
             dependencies-${{ hashFiles('rust-toolchain.toml') }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', '.cargo/config.toml',
-            'scripts/build-rocksdb', 'scripts/fetch-schema-suite', 'tests/aws/requirements.txt', 'clients/requirements.txt') }}
+            'scripts/build-rocksdb', 'scripts/fetch-schema-suite', 'scripts/install-python', '.python-version',
+            'tests/aws/requirements.txt', 'clients/requirements.txt') }}
           # A job that saves never starts from an older cache, or unused versions would pile up in it.
           restore-keys: ${{ !inputs.save-cache && format('dependencies-{0}-', hashFiles('rust-toolchain.toml')) || '' }}
       - run: sh -c "$COMMAND"
@@ -69,7 +85,7 @@ jobs:
             \( -name '*bascule*' -o -name '*.o' -o -type f ! -name '*.*' \) -exec rm -rf {} +
           du -shc .fingerprint build deps
       - if: steps.prune.outcome == 'success'
-        uses: actions/cache/save@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        uses: actions/cache/save@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ${{ env.CACHED_PATHS }}
           key: ${{ steps.cache.outputs.cache-primary-key }}
