@@ -101,6 +101,30 @@ def test_a_program_that_does_not_close_still_sends():
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, text=True).stdout == "sent\n"
 
 
+@pytest.mark.parametrize("wait", [aio.Publisher.flush, aio.Publisher.close])
+def test_async_futures_have_their_results_even_if_the_wait_ends_before_it_is_awaited(monkeypatch, wait):
+    go, start = threading.Event(), aio.threads.start
+
+    def start_and_finish(work):
+        go.set()
+        future = start(work)
+        future.result(NEVER)
+        return future
+
+    def put_events(entries):
+        go.wait(NEVER)
+        return accept(entries)
+
+    async def main():
+        publisher = aio.Publisher(Publisher(put_events, 0))
+        future = await publisher.put("a", "b", {})
+        await wait(publisher)
+        assert future.result() == "a"
+
+    monkeypatch.setattr(aio.threads, "start", start_and_finish)
+    asyncio.run(main())
+
+
 def test_async_puts_wait_for_room_in_order_and_can_be_cancelled(monkeypatch):
     monkeypatch.setattr(batches, "HELD_MAX_ENTRIES", 1)
     go, sent = threading.Event(), []

@@ -42,4 +42,9 @@ def start[T](work: Callable[[], T]) -> Future[T]:
 
 
 async def alone[T](work: Callable[[], T]) -> T:
-    return await asyncio.wrap_future(start(work))
+    """Returns only after the loop has run the callbacks that other threads scheduled during `work`."""
+    future = asyncio.wrap_future(start(work))
+    # Awaiting a future that is already done would not yield to the loop.
+    if future.done():
+        await asyncio.sleep(0)
+    return await future
