@@ -34,7 +34,9 @@ def output(*command: str | Path, check: bool = True) -> str:
 
 def libraries(program: Path) -> set[Path]:
     """Returns the shared libraries of a program and its loader, by the paths under which they are loaded."""
-    listing = output("ldd", program)
+    # Debian's libraries come first, because those of a separately installed compiler belong to no package.
+    multiarch = output("dpkg-architecture", "-qDEB_HOST_MULTIARCH").strip()
+    listing = output("env", f"LD_LIBRARY_PATH=/lib/{multiarch}", "ldd", program)
     if missing := re.findall(r"(\S+) => not found", listing):
         raise BuildError(f"{program.name} needs {', '.join(missing)}, which this machine lacks. Install its package")
     return {Path(path) for path in re.findall(r"(/\S+) \(0x", listing)}
