@@ -42,13 +42,14 @@ def libraries(program: Path) -> set[Path]:
     return {Path(path) for path in re.findall(r"(/\S+) \(0x", listing)}
 
 
-def package_of(path: Path) -> str:
-    # dpkg may know a file in /usr/lib or /usr/bin by its older path, without /usr.
-    pattern = "*" + str(path.resolve()).removeprefix("/usr")
-    found = re.search(r"^(\S+): /", output("dpkg-query", "--search", pattern, check=False), re.MULTILINE)
-    if not found:
-        raise BuildError(f"no Debian package provides {path}, so its license is unknown. Install it from a package")
-    return found[1]
+def packaged(path: Path) -> tuple[str, Path]:
+    """Returns a file's package, and the file. If a library's link leads to a foreign version, returns Debian's."""
+    for file in [path, *sorted(path.parent.glob(f"{path.name}.[0-9]*"))]:
+        # dpkg may know a file in /usr/lib or /usr/bin by its older path, without /usr.
+        pattern = "*" + str(file.resolve()).removeprefix("/usr")
+        if found := re.search(r"^(\S+): /", output("dpkg-query", "--search", pattern, check=False), re.MULTILINE):
+            return found[1], file
+    raise BuildError(f"no Debian package provides {path}, so its license is unknown. Install it from a package")
 
 
 def package_records(packages: set[str]) -> dict[str, Entry]:
@@ -71,13 +72,13 @@ def system_files(programs: list[Path]) -> dict[str, Entry]:
     shared = {library for program in programs + tools for library in libraries(program)}
     entries = {f"usr/bin/{tool.name}": Entry(tool.read_bytes(), mode=0o755) for tool in tools}
     for library in shared:
-        entries["usr" + str(library).removeprefix("/usr")] = Entry(library.read_bytes(), mode=0o755)
+        entries["usr" + str(library).removeprefix("/usr")] = Entry(packaged(library)[1].read_bytes(), mode=0o755)
     for folder in ("bin", "lib", "lib64"):
         if any(path.startswith(f"usr/{folder}/") for path in entries):
             entries[folder] = Entry(target=f"usr/{folder}", mode=0o777)
     entries["usr/bin/sh"] = Entry(target="dash", mode=0o777)
     entries["etc/ssl/certs/ca-certificates.crt"] = Entry(b"".join(ca.read_bytes().rstrip() + b"\n" for ca in cas))
-    return entries | package_records({package_of(path) for path in [*tools, *shared, cas[0]]})
+    return entries | package_records({packaged(path)[0] for path in [*tools, *shared, cas[0]]})
 
 
 def image_files(folder: Path) -> dict[str, Entry]:
