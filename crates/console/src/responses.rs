@@ -53,7 +53,8 @@ pub(crate) fn asset(path: &str) -> Option<Response> {
 
 pub(crate) fn redirect(location: &str) -> Response {
     let mut response = response(StatusCode::SEE_OTHER, "text/plain", Bytes::new());
-    response.headers_mut().insert(LOCATION, HeaderValue::from_str(location).unwrap_or(HeaderValue::from_static("/")));
+    let location = HeaderValue::from_bytes(location.as_bytes()).unwrap_or(HeaderValue::from_static("/"));
+    response.headers_mut().insert(LOCATION, location);
     response
 }
 

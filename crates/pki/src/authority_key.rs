@@ -143,7 +143,10 @@ pub(crate) mod tests {
 
     /// A CA at a signer, as a node reads it from its files.
     pub(crate) fn external_set(name: &str) -> (AuthoritySet, Arc<TestSigner>) {
-        let signer = Arc::new(TestSigner { pair: KeyPair::generate().unwrap(), is_down: AtomicBool::new(false) });
+        let signer = Arc::new(TestSigner {
+            pair: KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).unwrap(),
+            is_down: AtomicBool::new(false),
+        });
         let public = signer.pair.public_key_raw().to_vec();
         let key = ExternalKey { provider: "hsm".to_owned(), identifier: "arn:a/b".to_owned(), public };
         let created = Authority::create_at(&key, Arc::clone(&signer) as _, name, LONG, [1; 16]).unwrap();

@@ -54,7 +54,7 @@ impl Vault {
             request = request.header("x-vault-token", token);
         }
         match &self.config.namespace {
-            Some(namespace) => request.header("x-vault-namespace", namespace.as_str()),
+            Some(namespace) => request.header("x-vault-namespace", namespace.as_bytes()),
             None => request,
         }
     }

@@ -121,7 +121,9 @@ fn build(url: &str, call: Call) -> Result<Request<Bytes>, AttemptOutcome> {
     let request = Request::builder().method(call.method).uri(format!("{url}{}", call.path)).body(call.body);
     let mut request = request.map_err(|_| invalid("the target's ARN and parameters do not form a valid URL"))?;
     for (name, value) in &call.headers {
-        let (Ok(header), Ok(value)) = (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_str(value)) else {
+        let (Ok(header), Ok(value)) =
+            (HeaderName::from_bytes(name.as_bytes()), HeaderValue::from_bytes(value.as_bytes()))
+        else {
             return Err(invalid(&format!("the name or value of header `{name}` is not valid")));
         };
         request.headers_mut().insert(header, value);

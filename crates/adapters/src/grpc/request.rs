@@ -59,7 +59,7 @@ pub(super) fn metadata(connection: &Connection, timeout: Duration) -> Result<Hea
 pub(super) fn set(metadata: &mut HeaderMap, name: &str, value: &str) -> Result<(), AttemptOutcome> {
     let is_free = |name: &HeaderName| !name.as_str().starts_with("grpc-") && !RESERVED.contains(&name.as_str());
     let (Some(key), Ok(mut value)) =
-        (HeaderName::from_bytes(name.as_bytes()).ok().filter(is_free), HeaderValue::from_str(value))
+        (HeaderName::from_bytes(name.as_bytes()).ok().filter(is_free), HeaderValue::from_bytes(value.as_bytes()))
     else {
         let name = printable(name.as_bytes());
         return Err(misconfigured(&format!("the header `{name}` is reserved by gRPC, or contains invalid characters")));

@@ -99,7 +99,7 @@ fn signature(credentials: &Credentials, time: &str, scope: &str, canonical_reque
 
 /// A header value that `Debug` hides.
 fn sensitive(text: &str) -> Result<HeaderValue, Error> {
-    let mut value = HeaderValue::from_str(text).map_err(|_| Error)?;
+    let mut value = HeaderValue::from_bytes(text.as_bytes()).map_err(|_| Error)?;
     value.set_sensitive(true);
     Ok(value)
 }

@@ -127,7 +127,7 @@ impl Headers {
     fn add(&mut self, name: &str, value: &str) -> Option<()> {
         let is_free = |name: &HeaderName| !name.as_str().starts_with("grpc-") && !RESERVED.contains(&name.as_str());
         let name = HeaderName::from_bytes(name.as_bytes()).ok().filter(is_free)?;
-        let mut value = HeaderValue::from_str(value).ok()?;
+        let mut value = HeaderValue::from_bytes(value.as_bytes()).ok()?;
         value.set_sensitive(true);
         self.0.try_insert(name, value).ok().map(drop)
     }

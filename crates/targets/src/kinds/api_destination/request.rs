@@ -229,7 +229,8 @@ pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<()
 fn put(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), InvalidHttpRequest> {
     let header = HeaderName::from_bytes(name.as_bytes())
         .map_err(|_| InvalidHttpRequest(format!("`{name}` is not a valid header name")))?;
-    let mut made = HeaderValue::from_str(value)
+    // Unlike `from_str`, this accepts letters beyond ASCII.
+    let mut made = HeaderValue::from_bytes(value.as_bytes())
         .map_err(|_| InvalidHttpRequest(format!("the value of header `{name}` is not valid")))?;
     made.set_sensitive(true);
     headers.insert(header, made);
