@@ -2,23 +2,26 @@
 //
 // The argument is the address that its SASL_PLAINTEXT listener advertises. If the file identity.pem holds a key and a
 // certificate, it also listens with SSL and SASL_SSL, and demands certificate.pem from clients.
-// It prints its ports, and then answers each command with one line of JSON: accept, throttle, refuse, arrivals.
+// It prints its ports, and then answers each command with one line of JSON: accept, throttle, refuse, arrivals, or a JSON
+// object for `Application`. In a folder that it has used before, it starts with the same ports and data.
 
-import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.*;
 import java.io.*;
 import java.net.*;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.*;
-import java.util.concurrent.Callable;
+import java.util.concurrent.*;
+import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.*;
-import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.clients.consumer.*;
+import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.clients.producer.internals.BuiltInPartitioner;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.acl.*;
 import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.resource.*;
-import org.apache.kafka.common.serialization.StringDeserializer;
+import org.apache.kafka.common.serialization.*;
 
 public class KafkaPeer {
     static final String TOPIC = "events", SIZE = "max.message.bytes", USUAL_SIZE = "100000";
@@ -36,23 +39,30 @@ public class KafkaPeer {
     static void run(String front) throws Exception {
         var out = new PrintStream(new FileOutputStream(FileDescriptor.out), true, StandardCharsets.UTF_8);
         System.setOut(System.err);
-        var ports = startBroker(front);
+        var json = new ObjectMapper();
+        var portsFile = new File("ports.json");
+        var isNew = !portsFile.exists();
+        if (isNew) json.writeValue(portsFile, configure(front));
+        var ports = json.readTree(portsFile);
+        startBroker("server.properties");
         Map<String, Object> client = Map.of("bootstrap.servers", "127.0.0.1:" + ports.get("ADMIN"));
         var admin = Admin.create(client);
         var topic = new NewTopic(TOPIC, PARTITIONS, (short) 1).configs(Map.of(SIZE, USUAL_SIZE));
-        admin.createTopics(List.of(topic)).all().get();
+        if (isNew) admin.createTopics(List.of(topic)).all().get();
         var consumer = new KafkaConsumer<>(client, new StringDeserializer(), new StringDeserializer());
         // This returns once every partition has a leader.
         arrivals(consumer);
-        var json = new ObjectMapper();
+        var application = new Application(admin, client);
         out.println(json.writeValueAsString(ports));
         var in = new BufferedReader(new InputStreamReader(System.in));
         for (String command; (command = in.readLine()) != null; ) {
-            out.println(json.writeValueAsString(command.equals("arrivals") ? arrivals(consumer) : behave(admin, command)));
+            var answer = command.startsWith("{") ? application.run(json.readTree(command))
+                : command.equals("arrivals") ? arrivals(consumer) : behave(admin, command);
+            out.println(json.writeValueAsString(answer));
         }
     }
 
-    static Map<String, Integer> startBroker(String front) throws Exception {
+    static Map<String, Integer> configure(String front) throws Exception {
         var settings = new Properties();
         settings.load(new StringReader("""
             process.roles=broker,controller
@@ -69,6 +79,12 @@ public class KafkaPeer {
             log.index.size.max.bytes=65536
             num.network.threads=1
             num.io.threads=2
+            offsets.topic.replication.factor=1
+            offsets.topic.num.partitions=1
+            transaction.state.log.replication.factor=1
+            transaction.state.log.min.isr=1
+            transaction.state.log.num.partitions=1
+            group.initial.rebalance.delay.ms=0
             """));
         var listeners = new ArrayList<>(List.of("CONTROLLER", "ADMIN", "FRONT"));
         if (new File("identity.pem").exists()) {
@@ -103,18 +119,32 @@ public class KafkaPeer {
         settings.putAll(Map.of(
             "listeners", bound.toString(), "advertised.listeners", advertised.toString(),
             "controller.quorum.voters", "1@127.0.0.1:" + ports.get("CONTROLLER")));
-        try (var file = new FileWriter("server.properties")) {
+        format(settings, "server.properties");
+        for (var socket : reserved) socket.close();
+        return ports;
+    }
+
+    static void format(Properties settings, String name) throws Exception {
+        try (var file = new FileWriter(name)) {
             settings.store(file, null);
         }
         kafka.tools.StorageTool.execute(new String[] {
-            "format", "--cluster-id", "AAAAAAAAQACAAAAAAAAAAQ", "--config", "server.properties",
+            "format", "--cluster-id", "AAAAAAAAQACAAAAAAAAAAQ", "--config", name,
             "--add-scram", "SCRAM-SHA-256=[name=app,password=secret]",
             "--add-scram", "SCRAM-SHA-512=[name=app,password=secret,iterations=8192]"}, System.err);
-        var server = new kafka.server.KafkaRaftServer(
-            kafka.server.KafkaConfig.fromProps(settings, false), org.apache.kafka.common.utils.Time.SYSTEM);
-        for (var socket : reserved) socket.close();
-        server.startup();
-        return ports;
+    }
+
+    static Properties load(String name) throws Exception {
+        var settings = new Properties();
+        try (var file = new FileReader(name)) {
+            settings.load(file);
+        }
+        return settings;
+    }
+
+    static void startBroker(String name) throws Exception {
+        var settings = kafka.server.KafkaConfig.fromProps(load(name), false);
+        new kafka.server.KafkaRaftServer(settings, org.apache.kafka.common.utils.Time.SYSTEM).startup();
     }
 
     // A quota would still store the records, so `throttle` denies writing, which producers also retry.
@@ -156,5 +186,162 @@ public class KafkaPeer {
             }
         }
         return found;
+    }
+
+    /** What the producers and the operator of a pipe's topic do. `Command` in the harness describes each command. */
+    static class Application {
+        final Admin admin;
+        final Map<String, Object> client;
+        final Map<String, KafkaProducer<String, String>> producers = new HashMap<>();
+        KafkaConsumer<String, String> member;
+
+        Application(Admin admin, Map<String, Object> client) {
+            this.admin = admin;
+            this.client = client;
+        }
+
+        Object run(JsonNode command) throws Exception {
+            String topic = command.path("topic").asText(), group = command.path("group").asText();
+            var partition = new TopicPartition(topic, command.path("partition").asInt());
+            var offset = command.path("offset").asLong();
+            switch (command.get("do").asText()) {
+                case "create" -> {
+                    var leaders = new HashMap<Integer, List<Integer>>();
+                    for (var leader : command.get("leaders")) leaders.put(leaders.size(), List.of(leader.asInt()));
+                    admin.createTopics(List.of(new NewTopic(topic, leaders).configs(Map.of(SIZE, "40000000")))).all().get();
+                    awaitLeaders(topic, leaders.size());
+                }
+                case "grow" -> {
+                    var count = command.get("partitions").asInt();
+                    admin.createPartitions(Map.of(topic, NewPartitions.increaseTo(count))).all().get();
+                    awaitLeaders(topic, count);
+                }
+                case "move" -> {
+                    var replicas = new NewPartitionReassignment(List.of(command.get("leader").asInt()));
+                    admin.alterPartitionReassignments(Map.of(partition, Optional.of(replicas))).all().get();
+                    await(() -> admin.listPartitionReassignments().reassignments().get().isEmpty());
+                }
+                case "send" -> send(topic, command);
+                case "end" -> {
+                    try (var producer = producers.remove(command.get("transaction").asText())) {
+                        if (command.get("commits").asBoolean()) producer.commitTransaction();
+                        else producer.abortTransaction();
+                    }
+                }
+                case "delete_before" -> admin.deleteRecords(Map.of(partition, RecordsToDelete.beforeOffset(offset))).all().get();
+                case "reset" -> admin.alterConsumerGroupOffsets(group, Map.of(partition, new OffsetAndMetadata(offset))).all().get();
+                case "join" -> join(topic, group);
+                case "allow" -> allow(topic, group);
+                case "add_broker" -> {
+                    return addBroker(command.get("front").asText());
+                }
+                case "lag" -> {
+                    return lag(topic, group);
+                }
+                default -> throw new IllegalArgumentException(command.toString());
+            }
+            return 0;
+        }
+
+        Map<TopicPartition, ListOffsetsResult.ListOffsetsResultInfo> ends(String topic, int count) throws Exception {
+            var wanted = new HashMap<TopicPartition, OffsetSpec>();
+            IntStream.range(0, count).forEach(index -> wanted.put(new TopicPartition(topic, index), OffsetSpec.latest()));
+            return admin.listOffsets(wanted).all().get();
+        }
+
+        void awaitLeaders(String topic, int count) throws Exception {
+            await(() -> {
+                try {
+                    return ends(topic, count).size() == count;
+                } catch (ExecutionException unknown) {
+                    return false;
+                }
+            });
+        }
+
+        // A partition without a committed offset counts as 1.
+        long lag(String topic, String group) throws Exception {
+            var count = admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size();
+            var committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get();
+            return ends(topic, count).entrySet().stream().mapToLong(end -> {
+                var position = committed.get(end.getKey());
+                return position == null ? 1 : Math.abs(end.getValue().offset() - position.offset());
+            }).sum();
+        }
+
+        void send(String topic, JsonNode command) throws Exception {
+            String codec = command.get("codec").asText(), transaction = command.get("transaction").asText();
+            var producer = producers.computeIfAbsent(transaction.isEmpty() ? codec : transaction, _ -> {
+                var settings = new HashMap<>(client);
+                settings.putAll(Map.of(
+                    "compression.type", codec, "linger.ms", 1000, "batch.size", 90_000, "metadata.max.age.ms", 500,
+                    "max.request.size", 50_000_000, "buffer.memory", 60_000_000));
+                if (!transaction.isEmpty()) settings.put("transactional.id", transaction);
+                var created = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
+                if (!transaction.isEmpty()) {
+                    created.initTransactions();
+                    created.beginTransaction();
+                }
+                return created;
+            });
+            var sent = new ArrayList<Future<RecordMetadata>>();
+            for (var given : command.get("records")) {
+                var value = given.get("value").textValue();
+                var record = new ProducerRecord<>(
+                    topic, given.get("partition").isNull() ? null : given.get("partition").asInt(), given.get("key").textValue(),
+                    value == null ? null : value + " ".repeat(given.get("padding").asInt()));
+                for (var header : given.get("headers")) {
+                    record.headers().add(header.get(0).asText(), header.get(1).asText().getBytes(StandardCharsets.UTF_8));
+                }
+                sent.add(producer.send(record));
+            }
+            producer.flush();
+            for (var each : sent) each.get();
+        }
+
+        void join(String topic, String group) throws Exception {
+            var settings = new HashMap<>(client);
+            settings.putAll(Map.of("group.id", group, "enable.auto.commit", false));
+            member = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());
+            member.subscribe(List.of(topic));
+            while (member.assignment().isEmpty()) member.poll(Duration.ofMillis(50));
+        }
+
+        // A resource that has any ACL is closed to all that no ACL allows.
+        void allow(String topic, String group) throws Exception {
+            for (var type : List.of(ResourceType.TOPIC, ResourceType.GROUP)) {
+                var resource = new ResourcePattern(type, "*", PatternType.LITERAL);
+                var name = type == ResourceType.TOPIC ? topic : group;
+                var bindings = new ArrayList<>(List.of(
+                    new AclBinding(resource, new AccessControlEntry("User:other", "*", AclOperation.READ, AclPermissionType.ALLOW))));
+                if (!name.isEmpty()) {
+                    bindings.add(new AclBinding(
+                        new ResourcePattern(type, name, PatternType.LITERAL),
+                        new AccessControlEntry("User:app", "*", AclOperation.READ, AclPermissionType.ALLOW)));
+                }
+                admin.createAcls(bindings).all().get();
+                await(() -> admin.describeAcls(AclBindingFilter.ANY).values().get().containsAll(bindings));
+            }
+        }
+
+        // The first broker stays the controller and the coordinator of all groups.
+        int addBroker(String front) throws Exception {
+            admin.listConsumerGroupOffsets("first").partitionsToOffsetAndMetadata().get();
+            int adminPort, frontPort;
+            var loopback = InetAddress.getByName("127.0.0.1");
+            try (var one = new ServerSocket(0, 1, loopback); var other = new ServerSocket(0, 1, loopback)) {
+                adminPort = one.getLocalPort();
+                frontPort = other.getLocalPort();
+            }
+            var settings = load("server.properties");
+            var listeners = "ADMIN://127.0.0.1:" + adminPort + ",FRONT://";
+            settings.putAll(Map.of(
+                "process.roles", "broker", "node.id", "2", "log.dirs", "data-2",
+                "listeners", listeners + "127.0.0.1:" + frontPort, "advertised.listeners", listeners + front));
+            format(settings, "second.properties");
+            startBroker("second.properties");
+            await(() -> admin.describeCluster().nodes().get().size() == 2);
+            return frontPort;
+        }
     }
 }

@@ -1,4 +1,5 @@
 //! A Kafka producer that waits until all in-sync replicas have stored a record (<https://kafka.apache.org/protocol>).
+//! The consumer of pipes, `source`, shares its connections and logins.
 //!
 //! In: a service destination with a topic and a key template, and messages.
 //! Out: one record per message, in the partition that Java's producer would choose for its key.
@@ -13,7 +14,7 @@ mod errors;
 mod login;
 mod records;
 mod reply;
-mod scram;
+pub(crate) mod source;
 mod topic;
 
 use std::collections::BTreeMap;
@@ -116,8 +117,9 @@ impl Sink for Producer {
 impl Producer {
     async fn produce(&self, message: &Message, may_send: &MaySend) -> Result<AttemptOutcome, AttemptOutcome> {
         // Kafka keeps order only within a partition.
-        let key = match message.order.as_ref().filter(|_| self.has_default_key) {
-            Some(order) => order.key.clone(),
+        let ordering_key = message.order.as_ref().map(|order| &order.key).or(message.record_key.as_ref());
+        let key = match ordering_key.filter(|_| self.has_default_key) {
+            Some(key) => key.clone(),
             None => self.key.render(&message.event, |_| Ok(()))?,
         };
         let (seen, kept) = self.metadata.current();

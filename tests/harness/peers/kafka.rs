@@ -1,9 +1,10 @@
-//! The peers of Kafka targets.
+//! The peers of Kafka targets and sources.
 //!
 //! In: the address that a broker advertises.
 //! Out: a fake cluster or Apache Kafka, each with the topic `events` and the user `app`.
 //! Never: a broker that outlives its test.
 
+pub mod commands;
 pub mod fake;
 pub mod real;
 

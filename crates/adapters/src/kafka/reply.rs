@@ -31,13 +31,13 @@ pub(super) const SASL_AUTHENTICATE: Api<Challenge> =
 pub(super) struct Reader<'a>(pub(super) &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, length: usize) -> Option<&'a [u8]> {
+    pub(super) fn take(&mut self, length: usize) -> Option<&'a [u8]> {
         let (taken, rest) = self.0.split_at_checked(length)?;
         self.0 = rest;
         Some(taken)
     }
 
-    fn int16(&mut self) -> Option<i16> {
+    pub(super) fn int16(&mut self) -> Option<i16> {
         self.take(2)?.try_into().ok().map(i16::from_be_bytes)
     }
 
@@ -45,14 +45,18 @@ impl<'a> Reader<'a> {
         self.take(4)?.try_into().ok().map(i32::from_be_bytes)
     }
 
+    pub(super) fn int64(&mut self) -> Option<i64> {
+        self.take(8)?.try_into().ok().map(i64::from_be_bytes)
+    }
+
     /// Null, which has a negative length, reads as empty.
-    fn string(&mut self) -> Option<&'a [u8]> {
+    pub(super) fn string(&mut self) -> Option<&'a [u8]> {
         let length = self.int16()?;
         self.take(usize::try_from(length).unwrap_or(0))
     }
 
     /// Calls `item` for each item of an array. It must read at least one byte, so that the reply's size limits the work.
-    fn each<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<()> {
+    pub(super) fn each<T>(&mut self, mut item: impl FnMut(&mut Self) -> Option<T>) -> Option<()> {
         (0..self.int32()?).try_for_each(|_| item(self).map(drop))
     }
 }
@@ -65,7 +69,8 @@ fn versions(reply: &mut Reader<'_>, _: i16) -> Option<Versions> {
     reply.int16().filter(|error_code| *error_code == 0)?;
     reply.each(|api| {
         let (key, lowest, highest) = (api.int16()?, api.int16()?, api.int16()?);
-        if [PRODUCE.key, METADATA.key, SASL_HANDSHAKE.key, SASL_AUTHENTICATE.key].contains(&key) {
+        // No request that Bascule sends has a higher key.
+        if (0..=SASL_AUTHENTICATE.key).contains(&key) {
             versions.insert(key, lowest..=highest);
         }
         Some(())
@@ -149,7 +154,7 @@ fn metadata(reply: &mut Reader<'_>, version: i16) -> Option<Metadata> {
 }
 
 /// The host goes into error messages, so it gets the same checks as one that a user writes.
-fn address(host: &[u8], port: i32) -> Option<Address> {
+pub(super) fn address(host: &[u8], port: i32) -> Option<Address> {
     let host = std::str::from_utf8(host).ok()?.trim_matches(['[', ']']).to_owned();
     Address { host, port: u16::try_from(port).ok()? }.to_string().parse().ok()
 }
@@ -182,4 +187,4 @@ fn produced(reply: &mut Reader<'_>, version: i16) -> Option<Produced> {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -38,13 +38,21 @@ pub(super) struct Topic {
 impl Topic {
     /// Reads the topic's partitions, of which there is at least one, from one of the destination's addresses.
     pub(super) async fn read_metadata(&self, with_rights: bool) -> Result<Metadata, AttemptOutcome> {
-        let left = self.budget;
-        let metadata = self.bootstrap.connect(left, |address| self.metadata_of(address, with_rights, left)).await?;
+        let metadata = self.metadata_from(&self.bootstrap, with_rights).await?;
         match metadata.error_code {
             0 if !metadata.leaders.is_empty() => Ok(metadata),
             0 => Err(errors::no_leader(self.name.as_str(), 0)),
             code => Err(errors::outcome(code, self.name.as_str(), "")),
         }
+    }
+
+    /// Returns what the first of `brokers` that answers says about the topic, which may be an error code.
+    pub(super) async fn metadata_from(
+        &self,
+        brokers: &Addresses,
+        with_rights: bool,
+    ) -> Result<Metadata, AttemptOutcome> {
+        brokers.connect(self.budget, |address| self.metadata_of(address, with_rights, self.budget)).await
     }
 
     pub(super) async fn check(&self) -> Result<String, AttemptOutcome> {

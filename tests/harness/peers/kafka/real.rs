@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Write};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::{Mutex, PoisonError, mpsc};
 use std::thread;
@@ -16,6 +16,7 @@ use serde::Deserialize;
 use tempfile::TempDir;
 
 use crate::Outcome;
+use crate::peers::kafka::commands;
 use crate::peers::kafka::{PASSWORD, login, setup};
 use crate::peers::{Arrival, Behaviour, Peer, Setup};
 
@@ -24,11 +25,53 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(120);
 
 /// A running broker whose topic has seven partitions, and takes batches of up to 100,000 bytes.
 pub struct Broker {
-    child: Child,
-    pipes: Mutex<(ChildStdin, mpsc::Receiver<String>)>,
+    process: Mutex<Process>,
+    installed: PathBuf,
     folder: TempDir,
     front: SocketAddr,
     ports: BTreeMap<String, u16>,
+}
+
+/// It is killed when this is dropped.
+struct Process {
+    child: Child,
+    input: ChildStdin,
+    lines: mpsc::Receiver<String>,
+}
+
+impl Process {
+    fn start(front: SocketAddr, installed: &Path, folder: &Path) -> Outcome<Self> {
+        let mut command = Command::new("java");
+        command.args(["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
+        // The codecs unpack native libraries, which a killed program would leave behind.
+        command.args(["--enable-native-access=ALL-UNNAMED", "-Djava.io.tmpdir=."]);
+        command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"]);
+        command.arg(format!("{0}/classes:{0}/libs/*", installed.display()));
+        command.arg("KafkaPeer").arg(front.to_string()).current_dir(folder);
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(folder.join("log"))?);
+        let mut child = command.spawn().context("cannot start `java`")?;
+        let (input, output) = child.stdin.take().zip(child.stdout.take()).context("no pipes")?;
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || BufReader::new(output).lines().map_while(Result::ok).all(|it| sender.send(it).is_ok()));
+        Ok(Self { child, input, lines })
+    }
+
+    fn ask(&mut self, line: &str, folder: &Path) -> Outcome<String> {
+        let log = || fs::read_to_string(folder.join("log")).unwrap_or_default();
+        self.input.write_all(line.as_bytes()).with_context(log)?;
+        self.lines.recv_timeout(ANSWER_LIMIT).with_context(log)
+    }
+
+    fn kill(&mut self) {
+        let _ = self.child.kill();
+        let _ = self.child.wait();
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.kill();
+    }
 }
 
 /// A record, as Java's consumer reads it.
@@ -57,17 +100,9 @@ impl Broker {
             fs::write(folder.path().join("certificate.pem"), certificate)?;
             fs::write(folder.path().join("identity.pem"), format!("{key}{certificate}"))?;
         }
-        let mut command = Command::new("java");
-        command.args(["-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData"]);
-        command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"]);
-        command.arg(format!("{0}/classes:{0}/libs/*", installed.canonicalize()?.display()));
-        command.arg("KafkaPeer").arg(front.to_string()).current_dir(folder.path());
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(folder.path().join("log"))?);
-        let mut child = command.spawn().context("cannot start `java`")?;
-        let (input, output) = child.stdin.take().zip(child.stdout.take()).context("no pipes")?;
-        let (sender, lines) = mpsc::channel();
-        thread::spawn(move || BufReader::new(output).lines().map_while(Result::ok).all(|it| sender.send(it).is_ok()));
-        let mut broker = Self { child, pipes: Mutex::new((input, lines)), folder, front, ports: BTreeMap::new() };
+        let installed = installed.canonicalize()?;
+        let process = Mutex::new(Process::start(front, &installed, folder.path())?);
+        let mut broker = Self { process, installed, folder, front, ports: BTreeMap::new() };
         broker.ports = serde_json::from_str(&broker.ask("")?)?;
         Ok(broker)
     }
@@ -86,11 +121,33 @@ impl Broker {
         Ok(serde_json::from_str(&self.ask("arrivals\n")?)?)
     }
 
+    /// Runs a command with Java's clients. Its answer is 0 unless the command says otherwise.
+    ///
+    /// # Errors
+    /// Fails with the broker's log if the command does.
+    pub fn run(&self, command: &commands::Command<'_>) -> Outcome<u64> {
+        Ok(self.ask(&format!("{}\n", serde_json::to_string(command)?))?.parse()?)
+    }
+
+    /// Kills the broker, and starts it again with the same ports and data.
+    ///
+    /// # Errors
+    /// Fails with the broker's log if it does not start.
+    pub fn restart(&self) -> Outcome {
+        let mut process = self.process.lock().unwrap_or_else(PoisonError::into_inner);
+        process.kill();
+        *process = Process::start(self.front, &self.installed, self.folder.path())?;
+        process.ask("", self.folder.path()).map(drop)
+    }
+
+    /// The file with the first records of a partition.
+    #[must_use]
+    pub fn log_file(&self, topic: &str, partition: u32) -> PathBuf {
+        self.folder.path().join(format!("data/{topic}-{partition}/{:020}.log", 0))
+    }
+
     fn ask(&self, line: &str) -> Outcome<String> {
-        let mut pipes = self.pipes.lock().unwrap_or_else(PoisonError::into_inner);
-        let log = || fs::read_to_string(self.folder.path().join("log")).unwrap_or_default();
-        pipes.0.write_all(line.as_bytes()).with_context(log)?;
-        pipes.1.recv_timeout(ANSWER_LIMIT).with_context(log)
+        self.process.lock().unwrap_or_else(PoisonError::into_inner).ask(line, self.folder.path())
     }
 }
 
@@ -115,12 +172,5 @@ impl Peer for Broker {
             trace: Vec::new(),
         };
         Ok(self.records()?.into_iter().map(arrival).collect())
-    }
-}
-
-impl Drop for Broker {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -3,7 +3,7 @@
 use super::*;
 
 /// Encodes words: `2:7` is the number 7 in two bytes, and any other word is a string.
-fn bytes(words: &str) -> Vec<u8> {
+pub(crate) fn bytes(words: &str) -> Vec<u8> {
     let encode = |word: &str| match word.split_once(':').and_then(|(size, n)| size.parse::<usize>().ok().zip(Some(n))) {
         Some((size, number)) => number.parse::<i64>().unwrap().to_be_bytes()[8 - size..].to_vec(),
         None => [&u16::try_from(word.len()).unwrap().to_be_bytes()[..], word.as_bytes()].concat(),
@@ -16,6 +16,37 @@ fn metadata_with(host: &str, port: i32, partitions: &[(i32, i32)]) -> Vec<u8> {
     let each = partitions.iter().map(|(index, leader)| format!("2:0 4:{index} 4:{leader} 4:1 4:1 4:0"));
     let (count, each) = (partitions.len(), each.collect::<Vec<_>>().join(" "));
     bytes(&format!("4:0 4:1 4:1 {host} 4:{port} 2:-1 cluster 4:1 4:1 2:0 topic 1:0 4:{count} {each}"))
+}
+
+/// The metadata of a topic whose partitions have these leaders. The broker 0 is `b0:1`.
+pub(in crate::kafka) fn metadata_of(leaders: &[i32]) -> Metadata {
+    let brokers = leaders.iter().map(|id| (*id, Address { host: format!("b{id}"), port: 1 })).collect();
+    Metadata { leaders: leaders.to_vec(), brokers, ..Metadata::default() }
+}
+
+/// Random numbers that are the same in every run.
+pub(crate) struct Dice(u64);
+
+impl Default for Dice {
+    fn default() -> Self {
+        Self(0x9e37_79b9_7f4a_7c15)
+    }
+}
+
+impl Dice {
+    pub(crate) fn below(&mut self, limit: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.0 >> 33) as usize % limit
+    }
+
+    /// Overwrites a few places, mostly with numbers that make bad lengths.
+    pub(crate) fn damage(&mut self, bytes: &mut [u8]) {
+        for _ in 0..=self.below(3) {
+            let number = [i32::MAX, i32::MIN, -1, 0, 0x7fff, self.below(1 << 31) as i32][self.below(6)].to_be_bytes();
+            let (at, length) = (self.below(bytes.len()), 1 + self.below(4));
+            bytes.iter_mut().skip(at).zip(&number[..length]).for_each(|(old, new)| *old = *new);
+        }
+    }
 }
 
 #[test]
@@ -36,26 +67,23 @@ fn leaders_need_a_usable_address_and_complete_partitions() {
     }
 }
 
-/// Checks that a valid reply decodes and that no part of it does. Then damages it at random: whatever still decodes
-/// must have no more items than the reply has bytes.
-fn check_damage<T>(api: &Api<T>, version: i16, valid: &[u8], items: fn(&T) -> usize) {
+/// Checks that a valid reply decodes and that no part of it does, and then its mutations.
+pub(in crate::kafka) fn check_damage<T>(api: &Api<T>, version: i16, valid: &[u8], items: fn(&T) -> usize) {
     let decode = |reply: &[u8]| (api.decode)(&mut Reader(reply), version);
     assert!(decode(valid).is_some_and(|found| items(&found) > 0), "{} {version}", api.name);
     for length in 0..valid.len() {
         assert!(decode(&valid[..length]).is_none(), "{} {version} cut at {length}", api.name);
     }
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let mut below = |limit: usize| {
-        state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (state >> 33) as usize % limit
-    };
+    check_mutations(api, version, valid, items);
+}
+
+/// Damages a reply at random. Whatever still decodes must have no more items than the reply has bytes.
+pub(in crate::kafka) fn check_mutations<T>(api: &Api<T>, version: i16, valid: &[u8], items: fn(&T) -> usize) {
+    let (decode, mut dice) = (|reply: &[u8]| (api.decode)(&mut Reader(reply), version), Dice::default());
+    assert!(decode(valid).is_some(), "{} {version}", api.name);
     for _ in 0..20_000 {
         let mut reply = valid.to_vec();
-        for _ in 0..=below(3) {
-            let number = [i32::MAX, i32::MIN, -1, 0, 0x7fff, below(1 << 31) as i32][below(6)].to_be_bytes();
-            let (at, length) = (below(reply.len()), 1 + below(4));
-            reply.iter_mut().skip(at).zip(&number[..length]).for_each(|(old, new)| *old = *new);
-        }
+        dice.damage(&mut reply);
         assert!(decode(&reply).is_none_or(|found| items(&found) <= reply.len()), "{} {reply:?}", api.name);
     }
 }
