@@ -273,3 +273,34 @@ tests:
     eval_time: 12m
     exp_samples:
     - {labels: '{alertname="BasculeNearLimit"}', value: 1}
+# For half an hour, pipes have only short trouble. Then each gets a lasting one.
+- interval: 1m
+  input_series:
+  - {series: 'up{job="bascule", instance="a"}', values: '1x60'}
+  - {series: 'bascule_build_info{job="bascule", instance="a"}', values: '1x60'}
+  - {series: 'bascule_pipe_blocked{job="bascule", instance="a", account="1", pipe="blocked"}', values: '0x10 1 0x18 1x30'}
+  - {series: 'bascule_pipe_failing_records{job="bascule", instance="a", account="1", pipe="failing"}', values: '0x10 3x5 0x13 1x30'}
+  - {series: 'bascule_pipe_oldest_record_age_seconds{job="bascule", instance="a", account="1", pipe="slow"}', values: '0x10 1205 0x18 60+60x30'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="dropping", outcome="unmatched"}', values: '0+10x60'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="dropping", outcome="delivered"}', values: '0+1x30 30x30'}
+  # This one has dropped nothing, and the next has a single record.
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="idle", outcome="unmatched"}', values: '0x60'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="idle", outcome="delivered"}', values: '0x60'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="new", outcome="unmatched"}', values: '_x48 1x12'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="new", outcome="delivered"}', values: '_x48 0x12'}
+  # Moving to another node does not start the wait again.
+  - {series: 'bascule_pipe_failing_records{job="bascule", instance="a", account="1", pipe="moved"}', values: '_x40 1x9 stale'}
+  - {series: 'bascule_pipe_failing_records{job="bascule", instance="b", account="1", pipe="moved"}', values: '_x50 1x10'}
+  promql_expr_test:
+  - expr: count_over_time(ALERTS{alertstate="firing"}[31m])
+    eval_time: 30m
+    exp_samples: []
+  - expr: count by (alertname, pipe) (ALERTS{alertstate="firing"})
+    eval_time: 55m
+    exp_samples:
+    - {labels: '{alertname="BasculePipeBlocked", pipe="blocked"}', value: 1}
+    - {labels: '{alertname="BasculePipeRecordsFailing", pipe="failing"}', value: 1}
+    - {labels: '{alertname="BasculePipeRecordsFailing", pipe="moved"}', value: 1}
+    - {labels: '{alertname="BasculePipeBehind", pipe="slow"}', value: 1}
+    - {labels: '{alertname="BasculePipeRecordsUnmatched", pipe="dropping"}', value: 1}
+    - {labels: '{alertname="BasculePipeRecordsUnmatched", pipe="new"}', value: 1}

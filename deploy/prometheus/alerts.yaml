@@ -61,6 +61,47 @@ groups:
       summary: A message has been in queue {{ $labels.queue }} for over 15 minutes.
       runbook_url: docs/guides/queues.md#finding-a-stalled-consumer
 
+# A pipe's series move with it to another node, so these alerts leave out the instance.
+- name: bascule-pipes
+  rules:
+  - alert: BasculePipeBlocked
+    expr: max by (job, account, pipe) (bascule_pipe_blocked) == 1
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: Pipe {{ $labels.pipe }} cannot read its source, or may not send.
+      runbook_url: docs/troubleshooting.md#pipe-blocked
+  - alert: BasculePipeRecordsFailing
+    expr: max by (job, account, pipe) (bascule_pipe_failing_records) > 0
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: Records of pipe {{ $labels.pipe }} have been failing for ten minutes.
+      runbook_url: docs/troubleshooting.md#pipe-behind
+  - alert: BasculePipeBehind
+    # A message can be delayed for 900 seconds on purpose, and then wait 300 for its batch.
+    expr: max by (job, account, pipe) (bascule_pipe_oldest_record_age_seconds) > 1230
+    labels: {severity: warning}
+    annotations:
+      summary: A record has waited over 20 minutes for pipe {{ $labels.pipe }}.
+      runbook_url: docs/troubleshooting.md#pipe-behind
+  # As for buses, a new series of a known node counts in full.
+  - record: pipe:records:increase10m
+    expr: >
+      sum by (job, account, pipe, outcome) (
+        (bascule_pipe_records_total unless bascule_pipe_records_total offset 10m)
+          and on (job, instance) bascule_build_info offset 10m
+        or increase(bascule_pipe_records_total[10m]))
+  - alert: BasculePipeRecordsUnmatched
+    expr: >
+      pipe:records:increase10m{outcome="unmatched"} > 0
+      unless ignoring (outcome) pipe:records:increase10m{outcome="delivered"} > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: The target bus drops all records of pipe {{ $labels.pipe }}, because nothing matches them.
+      runbook_url: docs/troubleshooting.md#events-match-no-rule
+
 - name: bascule-nodes
   rules:
   # The other alerts need a series, so they end when service discovery drops all nodes.
