@@ -173,6 +173,8 @@ stubs! {
     targets v1::targets_client::TargetsClient;
     /// Detectors and imported findings.
     findings v1::findings_client::FindingsClient;
+    /// Pipes.
+    pipes v1::pipes_client::PipesClient;
     /// Validators.
     validators v1::validators_client::ValidatorsClient;
     /// Webhook sources.

@@ -58,6 +58,9 @@ pub const USE_CONNECTION: &str = "bascule:UseConnection";
 /// The service principal that assumes the roles of schedules.
 pub const SCHEDULER_SERVICE: &str = "scheduler.amazonaws.com";
 
+/// The service principal that assumes the roles of pipes.
+pub const PIPES_SERVICE: &str = "pipes.amazonaws.com";
+
 /// What a delivery does: the action that the target's kind requires, on the resource that the ARN and its route name.
 pub type TargetAction<'a> = (&'a str, &'a Arn, Route);
 /// The action by which a policy can deny a role its tokens, or those for some audiences.
@@ -249,6 +252,24 @@ pub fn authorize_dead_letter(view: &View, lane: &Lane, queue: &Arn, now: Millis)
     rule.authorize_target(view, (SEND_MESSAGE, queue, Route::Local), None, now).map_err(|no| no.refused)
 }
 
+/// Authorizes the role of a pipe to read the source of this lane: a queue, or whatever its connection logs in to.
+///
+/// # Errors
+/// Fails if the role may not.
+pub fn authorize_source(view: &View, lane: &Lane, now: Millis) -> Result<(), AuthzDenial> {
+    let mut actions = source_actions(&lane.target.arn).iter();
+    actions.try_for_each(|action| authorize_lane(view, lane, action, None, now).map_err(|no| no.refused))
+}
+
+/// Returns what the role of a pipe needs on the queue that it reads, as in AWS, or else on the source's connection.
+#[must_use]
+pub fn source_actions(source: &Arn) -> &'static [&'static str] {
+    match source.service() {
+        "sqs" => &["sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:GetQueueAttributes"],
+        _ => &[USE_CONNECTION],
+    }
+}
+
 /// Returns the ARN of the target's role, if it may get a token for `audience`. That needs no `Allow`, since passing the
 /// role to the target was authorized. But the role's owner can rule out audiences with a `Deny`.
 ///
@@ -304,17 +325,24 @@ pub fn preview_for(
     permission_of(rule.authorize_target(view, target, None, now))
 }
 
-/// Returns the service that invokes the targets of this rule or group of schedules.
+/// Returns the service that invokes the targets of this rule, pipe or group of schedules.
 #[must_use]
 pub fn service_of(source: &Arn) -> &'static str {
-    if source.service() == "scheduler" { SCHEDULER_SERVICE } else { EVENTS_SERVICE }
+    match source.service() {
+        "scheduler" => SCHEDULER_SERVICE,
+        "pipes" => PIPES_SERVICE,
+        _ => EVENTS_SERVICE,
+    }
 }
 
-/// ARN of the rule that a target belongs to, or of the group whose schedules use it.
+/// ARN of the rule or pipe that a target belongs to, or of the group whose schedules use it.
 #[must_use]
 pub fn rule_arn(view: &View, lane: &Lane) -> Option<Arn> {
     let (rule, bus) = (view.rule(lane.rule)?, view.bus_by_uid(lane.bus)?);
     let account = bus.account;
+    if let Some(pipe) = view.pipe_of(lane) {
+        return view.pipe_arn(pipe);
+    }
     if lane.is_of_schedules() {
         return view.schedule_group_arn(account, view.schedule_group_of(lane)?);
     }
@@ -444,9 +472,10 @@ impl SourceRule {
         // Queues and buses have policies of their own.
         let here = view.account_here(target).is_some();
         let (queue, bus) = (target.queue_name().ok().flatten(), target.bus_name().ok().flatten());
-        let on = match (&queue, &bus) {
-            (Some(name), _) if here => ResourceRef::Queue(name.as_str()),
-            (_, Some(name)) if here => ResourceRef::Bus(name.as_str()),
+        let on = match (&queue, &bus, target.resource_of("events", "connection")) {
+            (Some(name), ..) if here => ResourceRef::Queue(name.as_str()),
+            (_, Some(name), _) if here => ResourceRef::Bus(name.as_str()),
+            (.., Some(name)) if here => ResourceRef::Connection(name),
             // Conditions can test the tags of a log group or destination.
             _ => bascule_view::log_groups::of_arn(view, target)
                 .or_else(|| connections::destination(view, target).filter(|_| view.has(Feature::DenyEverywhere)))

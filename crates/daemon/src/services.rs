@@ -22,6 +22,7 @@ mod log_folder;
 mod log_target;
 pub mod observers;
 pub mod own_audit_logs;
+pub mod pipes;
 pub mod preflight;
 pub mod quotas;
 pub mod readiness;

@@ -181,6 +181,7 @@ async fn call_target(
         http,
         may_send,
         http_status,
+        answer: None,
     };
     if let Some(relayed) = relay {
         let (relay, event) = *relayed;

@@ -53,3 +53,4 @@ mod step_reporter;
 mod target_checks;
 mod tombstone_sync;
 mod unread_events;
+pub mod unstored;

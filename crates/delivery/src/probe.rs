@@ -1,7 +1,7 @@
 //! Tests and checks targets for the API, a limited number at a time.
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -9,17 +9,14 @@ use tokio::sync::oneshot;
 
 use bascule_authz::target_authz::{DeliveryPermit, EventAttributes, acting_account};
 use bascule_model::ambient::{PortFuture, TaskKind};
-use bascule_model::id::{DeliveryId, EventId};
+use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::shares::{Accounts, Exhausted, Lease, Pool};
 use bascule_model::target::HttpParameters;
-use bascule_model::uid::GroupId;
-use bascule_routing::payload_crypto::FrameBinding;
 use bascule_statemachine::codec::payload::Payload;
-use bascule_statemachine::codec::shard::Stamp;
 use bascule_targets::authorization;
 use bascule_targets::code::DeadLetterCode;
-use bascule_targets::kind::{Invocation, MaySend};
+use bascule_targets::kind::MaySend;
 use bascule_targets::outcome::{AttemptOutcome, DeliveryScope};
 use bascule_targets::probe::{ProbeError, TargetProbe};
 use bascule_view::{Lane, View};
@@ -29,6 +26,7 @@ use crate::context::DeliveryContext;
 use crate::dispatcher::CancelAttempts;
 use crate::limits::{PROBE_LIMIT_MS, PROBES_LIMIT_COUNT};
 use crate::pacing::Priority;
+use crate::unstored::UnstoredCall;
 
 /// Counts a test or check as running, if its account's share has room.
 fn enter(running: &Pool, account: AccountId, accounts: Accounts) -> Result<Lease, ProbeError> {
@@ -121,29 +119,8 @@ impl TargetProbe for Probe {
             let waiting = CancelAttempts::default();
             let cancelled = Arc::clone(&waiting.0);
             let may_send: MaySend = Arc::new(move || !cancelled.load(Ordering::Acquire));
-            let call = async move {
-                let invocation = Invocation {
-                    group: GroupId::CONTROL,
-                    term: 0,
-                    target: lane.uid,
-                    permit,
-                    sequence: None,
-                    view: Arc::clone(&view),
-                    delivery: DeliveryId::of(id.arrival(), lane.uid),
-                    binding: FrameBinding::of_stamp(lane.bus, id, &Stamp::default()),
-                    hops: 0,
-                    event,
-                    payload,
-                    http: &http,
-                    may_send: &may_send,
-                    http_status: &OnceLock::new(),
-                };
-                let outcome = context.invokers.call(&lane.target, invocation).await;
-                if matches!(outcome, AttemptOutcome::Accepted | AttemptOutcome::Settled) {
-                    context.put.steps().entrances().add_tested(&view, &lane);
-                }
-                outcome
-            };
+            let call = UnstoredCall { permit, id, event, payload, http, answer: None };
+            let call = async move { context.invoke((&view, &lane), call, &may_send).await };
             let outcome = self.run(slot, Box::pin(call)).await.unwrap_or_else(|outcome| outcome);
             Ok((outcome, self.context.clock.boot().since(began)))
         })

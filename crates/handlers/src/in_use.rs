@@ -54,6 +54,7 @@ enum ResourceUse {
     Target { id: String, rule: String, how: &'static str },
     Rule(String),
     Schedules(String),
+    Pipe { name: String, part: &'static str },
     Bus(String),
     Queue(String),
     OtherAccount,
@@ -65,6 +66,7 @@ impl fmt::Display for ResourceUse {
             Self::Target { id, rule, how } => write!(out, "{how}target `{id}` of rule `{rule}`"),
             Self::Rule(rule) => write!(out, "rule `{rule}`"),
             Self::Schedules(group) => write!(out, "schedules of the group `{group}`"),
+            Self::Pipe { name, part } => write!(out, "the {part} of pipe `{name}`"),
             Self::Bus(bus) => write!(out, "the dead-letter configuration of bus `{bus}`"),
             Self::Queue(queue) => write!(out, "the redrive policy of queue `{queue}`"),
             Self::OtherAccount => out.write_str("a target of another account"),
@@ -109,6 +111,9 @@ impl DeletedResource {
             // Do not reveal another account's target unless it is allowed to deliver here.
             return (authorization::permission(view, lane, now) == DeliveryPermission::AllEvents)
                 .then_some(ResourceUse::OtherAccount);
+        }
+        if let Some(part) = lane.pipe_part() {
+            return Some(ResourceUse::Pipe { name: rule.name.to_string(), part: part.id() });
         }
         if let Some(group) = view.schedule_group_of(lane) {
             return Some(ResourceUse::Schedules(group.to_owned()));

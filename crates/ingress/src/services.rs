@@ -59,6 +59,8 @@ pub struct Services {
     pub propose: Arc<dyn Propose>,
     /// Sends queries to group leaders.
     pub leaders: Arc<dyn LeaderQueries>,
+    /// Asks all nodes about what they keep outside the Raft groups.
+    pub node_queries: Arc<dyn bascule_ports::node_queries::NodeQueries>,
     /// Keys that sign receipt handles and page tokens.
     pub handles: Arc<HandleKeys>,
     /// Keys that encrypt session tokens.

@@ -22,6 +22,7 @@ pub mod name;
 pub mod older_sentences;
 pub mod order;
 pub mod organization;
+pub mod outbox;
 pub mod policy;
 pub mod principal;
 pub mod queue;

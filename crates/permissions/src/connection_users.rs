@@ -1,8 +1,9 @@
 //! Finds the targets that use a connection.
 
+use bascule_authz::target_authz::connection_of;
 use bascule_model::name::AccountId;
 use bascule_model::target::Target;
-use bascule_targets::kinds;
+use bascule_view::pipes::{Part, pipe_bus_uid};
 use bascule_view::{Bus, Connection, Rule, View, schedule_bus_uid};
 
 /// A target that uses a connection or a destination.
@@ -15,6 +16,8 @@ pub struct User<'a> {
     pub target: &'a Target,
     /// The group, if it is a target of schedules.
     pub schedule_group: Option<&'a str>,
+    /// What it is to its pipe, if it has one. The pipe has the name of `rule`.
+    pub pipe_part: Option<Part>,
     /// Its schedules are gone, but pending and redriven runs may still be sent. It holds up no change.
     pub is_left_over: bool,
 }
@@ -23,16 +26,17 @@ pub struct User<'a> {
 pub fn targets<'a>(view: &'a View, connection: &Connection) -> impl Iterator<Item = User<'a>> + use<'a> {
     let uid = connection.uid;
     let all = of_account(view, connection.account);
-    all.filter(move |user| kinds::of(user.target).and_then(|kind| kind.connection(view, user.target)) == Some(uid))
+    all.filter(move |user| connection_of(view, &user.target.arn, user.target.route).is_some_and(|it| it.uid == uid))
 }
 
-/// Returns all targets of an account's rules and schedules.
+/// Returns all targets of an account's rules, schedules and pipes.
 pub fn of_account(view: &View, account: AccountId) -> impl Iterator<Item = User<'_>> {
-    let buses = view.buses(account).chain(view.bus_by_uid(schedule_bus_uid(account)));
+    let hidden = [schedule_bus_uid(account), pipe_bus_uid(account)].into_iter().filter_map(|uid| view.bus_by_uid(uid));
+    let buses = view.buses(account).chain(hidden);
     let rules = buses.flat_map(|bus| bus.rules.values().map(move |rule| (bus, rule)));
     let lanes = rules.flat_map(|(bus, rule)| rule.targets.values().map(move |lane| (bus, rule, lane)));
     lanes.map(move |(bus, rule, lane)| {
         let (schedule_group, is_left_over) = (view.schedule_group_of(lane), view.is_unused_lane(lane.uid));
-        User { bus, rule, target: &lane.target, schedule_group, is_left_over }
+        User { bus, rule, target: &lane.target, schedule_group, pipe_part: lane.pipe_part(), is_left_over }
     })
 }

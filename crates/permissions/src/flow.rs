@@ -9,6 +9,7 @@
 
 mod grants;
 mod marks;
+mod pipes;
 mod receivers;
 mod references;
 mod schedule_inputs;
@@ -75,6 +76,10 @@ fn effects(operation: Operation) -> &'static [Effect] {
         O::DeleteWebhookSource => &[references::webhook_source],
         O::UpdateDiscoverer | O::StopDiscoverer | O::DeleteDiscoverer => &[references::discoverer],
         O::UpdateSchedule | O::DeleteSchedule => &[references::schedule],
+        O::CreatePipe => &[pipes::configured],
+        O::UpdatePipe => &[pipes::configured, pipes::interrupted],
+        O::StartPipe => &[pipes::started],
+        O::StopPipe | O::DeletePipe => &[pipes::interrupted],
         O::CreateValidator | O::UpdateValidator => &[senders::quarantined_events],
         O::UpdateAlarm | O::DeleteAlarm => &[references::alarm],
         O::UpdateSchema | O::DeleteSchemaVersion => &[references::validated_buses],

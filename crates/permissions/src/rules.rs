@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use bascule_authz::target_authz::PIPES_SERVICE;
 use bascule_model::arn::Arn;
 use bascule_model::target::Route;
 use bascule_targets::route;
@@ -65,9 +66,10 @@ pub fn pass_role_accesses<'r>(
     request_scope: &RequestScope,
 ) -> Vec<Access> {
     let roles: BTreeSet<&str> = roles.into_iter().filter(|role| !role.is_empty()).collect();
+    let service = if rule.arn.split(':').nth(2) == Some("pipes") { PIPES_SERVICE } else { PASSED_TO };
     let pass = roles.into_iter().map(|role| {
         Access::to("iam:PassRole", request_scope.passed_role(role))
-            .with_text("iam:PassedToService", PASSED_TO)
+            .with_text("iam:PassedToService", service)
             .with_text("iam:AssociatedResourceArn", &rule.arn)
     });
     pass.collect()

@@ -15,6 +15,7 @@ pub fn tag_action(operation: Operation, resource: &NamedResource) -> &'static st
         }
         Some("kms") => ["kms:TagResource", "kms:UntagResource", "kms:ListResourceTags"],
         Some("scheduler") => ["scheduler:TagResource", "scheduler:UntagResource", "scheduler:ListTagsForResource"],
+        Some("pipes") => ["pipes:TagResource", "pipes:UntagResource", "pipes:ListTagsForResource"],
         Some("logs") => ["logs:TagResource", "logs:UntagResource", "logs:ListTagsForResource"],
         Some("schemas") => ["schemas:TagResource", "schemas:UntagResource", "schemas:ListTagsForResource"],
         _ => return operation.action(),

@@ -34,7 +34,7 @@ pub enum TargetUse {
 
 /// A stored or new target.
 pub(super) struct UsedTarget<'a> {
-    /// Its rule or schedule.
+    /// Its rule, schedule or pipe.
     pub(super) source: NamedResource,
     /// The account for which it acts.
     pub(super) account: AccountId,
@@ -123,7 +123,12 @@ impl<'a> UsedTarget<'a> {
     }
 
     fn is_schedule(&self) -> bool {
-        self.source.arn.split(':').nth(2) == Some("scheduler")
+        self.service() == Some("scheduler")
+    }
+
+    fn service(&self) -> Option<&str> {
+        // A rule with an invalid name has no ARN.
+        self.source.arn.split(':').nth(2).or(Some("events"))
     }
 
     /// Returns the permission for the action on a target or dead-letter queue. An invalid ARN fails validation.
@@ -132,7 +137,8 @@ impl<'a> UsedTarget<'a> {
         let action = built_in.or_else(|| kinds::of_arn(arn, route))?.action();
         let mut access = Access::to(action, scope.by_arn(&arn.to_string()));
         if action == PUT_EVENTS {
-            access = access.with("events:eventBusInvocation", ConditionKeyValue::Bool(!self.is_schedule()));
+            access =
+                access.with("events:eventBusInvocation", ConditionKeyValue::Bool(self.service() == Some("events")));
         }
         // The service needs no grant in the bus's account, and elsewhere has one only for the acting account.
         let is_of_another = self.account != scope.account() && view.has(Feature::DenyEverywhere);

@@ -16,6 +16,7 @@ use bascule_routing::put::SCHEDULED_EVENT;
 use bascule_routing::{credentials, move_tasks};
 use bascule_statemachine::codec::control::LogConfig;
 use bascule_statemachine::control::rule_digest::{self, RuleSettings, TargetArns};
+use bascule_statemachine::level::resources::PIPE;
 use bascule_view::replay::Replay;
 use bascule_view::{Connection, Lane, Resource, Rule, View};
 
@@ -193,7 +194,10 @@ fn pass_role(user: &User<'_>, view: &View, scope: &RequestScope) -> Vec<Access> 
         let all = schedules::schedule(group, "*", scope);
         return schedules::pass_role_to_each(&role, &user.target.arn, &all, view, scope);
     }
-    let rule = scope.rule(user.bus.name.as_str(), user.rule.name.as_str());
+    let rule = match user.pipe_part {
+        Some(_) => scope.generic(&PIPE, user.rule.name.as_str()),
+        None => scope.rule(user.bus.name.as_str(), user.rule.name.as_str()),
+    };
     rules::pass_role_accesses([role.as_str()], &rule, scope)
 }
 

@@ -43,6 +43,7 @@ const CONNECTION: &ResourceType = &ResourceType { head: REGIONAL_EVENTS, forms: 
 const SCHEDULE: &ResourceType = &ResourceType { head: "scheduler:REGION:ACCOUNT", forms: &["schedule/NAME/NAME"] };
 const SCHEDULE_GROUP: &ResourceType =
     &ResourceType { head: "scheduler:REGION:ACCOUNT", forms: &["schedule-group/NAME"] };
+const PIPE: &ResourceType = &ResourceType { head: "pipes:REGION:ACCOUNT", forms: &["pipe/NAME"] };
 const REGISTRY: &ResourceType = &ResourceType { head: "schemas:REGION:ACCOUNT", forms: &["registry/NAME"] };
 const SCHEMA: &ResourceType = &ResourceType { head: "schemas:REGION:ACCOUNT", forms: &["schema/NAME/TEXT"] };
 const QUEUE: &ResourceType = &ResourceType { head: "sqs:REGION:ACCOUNT", forms: &["QUEUE", "QUEUE.fifo"] };
@@ -89,6 +90,7 @@ pub const RESOURCES: &[&ResourceType] = &[
     CONNECTION,
     SCHEDULE,
     SCHEDULE_GROUP,
+    PIPE,
     REGISTRY,
     SCHEMA,
     QUEUE,
@@ -140,6 +142,9 @@ const OTHER_ACTIONS: &[(&str, &[&ResourceType])] = &[
     ("scheduler:TagResource", &[SCHEDULE_GROUP]),
     ("scheduler:UntagResource", &[SCHEDULE_GROUP]),
     ("scheduler:ListTagsForResource", &[SCHEDULE_GROUP]),
+    ("pipes:TagResource", &[PIPE]),
+    ("pipes:UntagResource", &[PIPE]),
+    ("pipes:ListTagsForResource", &[PIPE]),
     ("schemas:TagResource", &[REGISTRY, SCHEMA, DISCOVERER]),
     ("schemas:UntagResource", &[REGISTRY, SCHEMA, DISCOVERER]),
     ("schemas:ListTagsForResource", &[REGISTRY, SCHEMA, DISCOVERER]),

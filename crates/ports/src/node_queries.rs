@@ -32,6 +32,8 @@ pub enum Topic {
     TargetChecks = 5,
     /// A call to a target that the asking node cannot reach.
     RelayedCalls = 6,
+    /// How a pipe is doing.
+    Pipes = 7,
 }
 
 /// Returns how long a node may take to answer a question about the topic with this number.

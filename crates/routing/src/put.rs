@@ -18,6 +18,7 @@ mod log;
 mod messages;
 mod own_events;
 mod partner;
+mod piped;
 mod proposal;
 mod quotas;
 mod released;
@@ -71,6 +72,7 @@ pub use lag::{DispatcherLoad, DispatcherLoads, Lag};
 pub use log::LogEntry;
 pub use messages::Sent;
 pub use partner::SOURCE_DEACTIVATED;
+pub use piped::PipedEvent;
 pub use released::Released;
 pub use scheduled::{SCHEDULED_EVENT, scheduled_event_id};
 

@@ -13,6 +13,7 @@ mod control;
 mod control_rows;
 mod log_resources;
 mod messages;
+mod pipes;
 pub mod resources;
 mod shard;
 mod table;
@@ -159,6 +160,8 @@ pub enum Feature {
     PartitionKeysOfAnyText,
     /// Partners, their event sources, and the buses of those.
     Partners,
+    /// Pipes, the targets in a resource's row, and pipes as the origin of events.
+    Pipes,
     /// Searches of the history with a pattern.
     PatternSearch,
     /// API destinations and OAuth servers without TLS.
@@ -320,7 +323,7 @@ impl Feature {
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,
-            Self::Signers => 4,
+            Self::Pipes | Self::Signers => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

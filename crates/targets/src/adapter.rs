@@ -18,7 +18,7 @@ use bascule_model::target::{HttpParameters, Target};
 use bascule_model::trace::TraceContext;
 use bascule_routing::event_text::Quotation;
 
-use crate::kind::{CallLimits, MaySend};
+use crate::kind::{AnswerSlot, CallLimits, MaySend};
 use crate::limits::QUOTED_LIMIT_CHARS;
 use crate::outcome::AttemptOutcome;
 
@@ -142,6 +142,10 @@ pub struct Message {
     pub attributes: Vec<MessageAttribute>,
     /// The deduplication id that such a target gives a message for a FIFO queue or topic.
     pub deduplication_id: Option<String>,
+    /// The key of a pipe's record. Such records come in order, but have no sequence numbers.
+    pub record_key: Option<String>,
+    /// Set if the caller needs the result of a function.
+    pub answer: Option<AnswerSlot>,
 }
 
 impl crate::batcher::Batched for Message {

@@ -14,6 +14,7 @@ use crate::kind::{Invocation, Invoker, TargetKind, TargetObstacle, TargetPorts};
 use crate::limits::WINDOW_WAIT_LIMIT_MS;
 use crate::outcome::{AttemptOutcome, DeliveryScope};
 use crate::sinks::Sinks;
+use crate::source_login::SourceLogin;
 use crate::window::Bounds;
 use crate::{authorization, kinds};
 
@@ -95,6 +96,14 @@ impl Invokers {
         }
     }
 
+    /// Reads the connection with which a pipe logs in to the source of this lane.
+    ///
+    /// # Errors
+    /// Fails if the connection is missing or not authorized, or its key cannot be used.
+    pub async fn source_login(&self, view: &View, lane: &Arc<Lane>) -> Result<SourceLogin, AttemptOutcome> {
+        SourceLogin::read(&self.ports, view, lane).await
+    }
+
     /// Drops state for deleted resources, and closes idle sinks.
     pub fn forget_deleted(&self, view: &View) {
         for (_, invoker) in &self.invokers {
@@ -130,7 +139,7 @@ impl Invokers {
         target: &Target,
         invocation: Invocation<'_>,
     ) -> Result<AttemptOutcome, AttemptOutcome> {
-        let Invocation { view, target: uid, delivery, event, payload, http, may_send, .. } = invocation;
+        let Invocation { view, target: uid, delivery, event, payload, http, may_send, answer, .. } = invocation;
         // The message was built for `target`, so the sink of a newer version of it must not get it.
         let lane = view.lane(uid).filter(|lane| lane.target == *target).ok_or_else(AttemptOutcome::interrupted)?;
         let sink = self.sinks.get(&view, kind, lane).await?;
@@ -138,7 +147,20 @@ impl Invokers {
         let trace_header = Some(payload.trace_header).filter(|header| !header.is_empty());
         let (body, attributes) = (payload.body, payload.attributes);
         let (http, deduplication_id) = (http.clone(), Some(payload.deduplication_id).filter(|id| !id.is_empty()));
-        let message = Message { delivery, event, body, trace_header, trace, http, order, attributes, deduplication_id };
+        let record_key = Some(payload.ordering_key).filter(|key| !key.is_empty() && lane.pipe_part().is_some());
+        let message = Message {
+            delivery,
+            event,
+            body,
+            trace_header,
+            trace,
+            http,
+            order,
+            attributes,
+            deduplication_id,
+            record_key,
+            answer,
+        };
         // Another attempt may make the call, so each message brings its own check.
         let (may_send, views) = (Arc::clone(may_send), Arc::clone(&self.ports.view_store));
         Ok(sink.send(message, Arc::new(move || may_send() && is_current(&view, &views.current(), uid))).await)

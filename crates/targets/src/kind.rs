@@ -254,7 +254,12 @@ pub struct Invocation<'a> {
     pub may_send: &'a MaySend,
     /// Receives the status of a webhook's response.
     pub http_status: &'a OnceLock<u16>,
+    /// Set if the caller needs the answer of a webhook or function.
+    pub answer: Option<AnswerSlot>,
 }
+
+/// Receives the body of a successful answer. It stays empty if that body is incomplete.
+pub type AnswerSlot = Arc<OnceLock<Bytes>>;
 
 /// Says whether an attempt may still call its target.
 pub type MaySend = Arc<dyn Fn() -> bool + Send + Sync>;

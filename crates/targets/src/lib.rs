@@ -46,5 +46,7 @@ pub mod role_tokens;
 pub mod route;
 pub mod service;
 mod sinks;
+pub mod source;
+pub mod source_login;
 pub mod tokens;
 mod window;

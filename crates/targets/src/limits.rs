@@ -4,6 +4,8 @@ pub use bascule_egress::limits::{HTTP_BODY_LIMIT_MS, HTTP_LIMIT_MS};
 
 /// Maximum response body size to read. Reading the body lets the connection be reused.
 pub const HTTP_RESPONSE_LIMIT_BYTES: usize = 64 * 1_024;
+/// Maximum size of an answer that a pipe reads from a webhook or a function.
+pub const ANSWER_LIMIT_BYTES: usize = 512 * 1_024;
 /// Maximum size of an OAuth token response.
 pub const TOKEN_RESPONSE_LIMIT_BYTES: usize = 16 * 1_024;
 /// How long before its expiry a token is refreshed.

@@ -65,6 +65,7 @@ static ALL: &[BuiltinPolicy] = &[
         document: r#"{"Version":"2012-10-17","Statement":[{"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListQueueTags","sqs:ListDeadLetterSourceQueues","sqs:ListMessageMoveTasks","bascule:Describe*","bascule:ListServiceDestinations","bascule:ListAlarms","bascule:ListDetectors","bascule:ListValidators","bascule:ListWebhookSources","bascule:ListPartners","bascule:ListRegionLinks","bascule:ListRegionAcceptances","bascule:GetRegionLinkStatus","bascule:GetRegionAcceptanceStatus","bascule:ListNodes","bascule:ListJoinTokens","bascule:ListRevokedCertificates","bascule:CanStopNode","kms:DescribeKey","kms:List*","iam:Get*","iam:List*","iam:SimulatePrincipalPolicy","bascule:AnalyzeAccess","bascule:ListUnusedAccess","organizations:Describe*","organizations:List*"],"Resource":"*"},
             {"Sid":"Schemas","Effect":"Allow","Action":["schemas:Describe*","schemas:List*","schemas:SearchSchemas","schemas:GetResourcePolicy"],"Resource":"*"},
             {"Sid":"Schedules","Effect":"Allow","Action":["scheduler:Get*","scheduler:List*"],"Resource":"*"},
+            {"Sid":"Pipes","Effect":"Allow","Action":["pipes:Describe*","pipes:List*"],"Resource":"*"},
             {"Sid":"LogGroups","Effect":"Allow","Action":["logs:Describe*","logs:GetDelivery*","logs:ListTagsForResource"],"Resource":"*"},
             {"Sid":"AuditRecords","Effect":"Allow","Action":["cloudtrail:LookupEvents","bascule:ReadOrganizationAudit","bascule:GetAuditPublicKey","bascule:GetAuditManifest","bascule:ReadAuditLog"],"Resource":"*"},
             {"Sid":"Metrics","Effect":"Allow","Action":["bascule:ListMetrics","bascule:GetMetricData"],"Resource":"*"},
@@ -75,7 +76,7 @@ static ALL: &[BuiltinPolicy] = &[
         name: "BasculeOperator",
         description: "Watches, pauses, resumes and redrives deliveries, and replays archives to buses that take its events. Denies reading events, whatever other policies allow.",
         document: r#"{"Version":"2012-10-17","Statement":[
-            {"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListDeadLetterSourceQueues","scheduler:List*","scheduler:GetScheduleGroup","bascule:Describe*","bascule:ListAlarms","bascule:ListMetrics","bascule:GetMetricData","bascule:ReadEventHistory","bascule:ListBlockedKeys","bascule:CheckTargetHealth"],"Resource":"*"},
+            {"Sid":"Look","Effect":"Allow","Action":["events:Describe*","events:List*","sqs:ListQueues","sqs:GetQueueAttributes","sqs:GetQueueUrl","sqs:ListDeadLetterSourceQueues","scheduler:List*","scheduler:GetScheduleGroup","pipes:DescribePipe","pipes:ListPipes","bascule:Describe*","bascule:ListAlarms","bascule:ListMetrics","bascule:GetMetricData","bascule:ReadEventHistory","bascule:ListBlockedKeys","bascule:CheckTargetHealth"],"Resource":"*"},
             {"Sid":"Operate","Effect":"Allow","Action":["events:EnableRule","events:DisableRule","events:StartReplay","events:CancelReplay","bascule:PauseReplay","bascule:ResumeReplay","bascule:PauseTarget","bascule:ResumeTarget","bascule:UnblockKey","bascule:RedriveDeadLetters"],"Resource":"*"},
             {"Sid":"DeadLettersWithoutEvents","Effect":"Allow","Action":"bascule:ListDeadLetters","Resource":"*","Condition":{"Bool":{"bascule:OmitEvent":"true"}}},
             {"Sid":"ArchivesForReplays","Effect":"Allow","Action":"bascule:ReadArchive","Resource":"*","Condition":{"StringEquals":{"bascule:ReadFor":"replay"}}},
@@ -97,17 +98,17 @@ static ALL: &[BuiltinPolicy] = &[
     BuiltinPolicy {
         kind: PolicyKind::Identity,
         name: "AmazonEventBridgeFullAccess",
-        description: "Allows every `events`, `scheduler` and `schemas` action, with replays and discovery, and passing roles to rules and schedules.",
+        description: "Allows every `events`, `pipes`, `scheduler` and `schemas` action, with replays and discovery, and passing roles to rules, pipes and schedules.",
         document: r#"{"Version":"2012-10-17","Statement":[
-            {"Effect":"Allow","Action":["events:*","scheduler:*","schemas:*"],"Resource":"*"},
+            {"Effect":"Allow","Action":["events:*","pipes:*","scheduler:*","schemas:*"],"Resource":"*"},
             {"Effect":"Allow","Action":["bascule:ReadArchive","bascule:TailEvents"],"Resource":"*","Condition":{"StringEquals":{"bascule:ReadFor":["replay","discovery"]}}},
-            {"Effect":"Allow","Action":"iam:PassRole","Resource":"*","Condition":{"StringEquals":{"iam:PassedToService":["events.amazonaws.com","scheduler.amazonaws.com"]}}}]}"#,
+            {"Effect":"Allow","Action":"iam:PassRole","Resource":"*","Condition":{"StringEquals":{"iam:PassedToService":["events.amazonaws.com","pipes.amazonaws.com","scheduler.amazonaws.com"]}}}]}"#,
     },
     BuiltinPolicy {
         kind: PolicyKind::Identity,
         name: "AmazonEventBridgeReadOnlyAccess",
-        description: "Allows reading buses, rules, targets, connections, API destinations, schedules and schemas.",
-        document: r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","scheduler:Get*","scheduler:List*","schemas:Describe*","schemas:List*","schemas:SearchSchemas","schemas:GetResourcePolicy","schemas:GetDiscoveredSchema"],"Resource":"*"}]}"#,
+        description: "Allows reading buses, rules, targets, connections, API destinations, pipes, schedules and schemas.",
+        document: r#"{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["events:Describe*","events:List*","events:TestEventPattern","pipes:DescribePipe","pipes:List*","scheduler:Get*","scheduler:List*","schemas:Describe*","schemas:List*","schemas:SearchSchemas","schemas:GetResourcePolicy","schemas:GetDiscoveredSchema"],"Resource":"*"}]}"#,
     },
     BuiltinPolicy {
         kind: PolicyKind::Identity,

@@ -15,6 +15,7 @@ mod emulator;
 mod entries;
 pub mod freshness;
 pub mod group_selector;
+mod hidden_rules;
 pub mod iam_index;
 pub mod issued;
 pub mod key_path;
@@ -25,6 +26,7 @@ mod lookup;
 pub mod membership;
 pub mod open_settings;
 pub mod persistent;
+pub mod pipes;
 pub mod regions;
 pub mod replay;
 mod resources;
@@ -306,6 +308,7 @@ impl View {
 
     fn put_resource(&mut self, row: ResourceRow) {
         self.schedules.put_group(&row);
+        self.put_pipe(&row);
         self.iam.put_resource(&row);
         let linked = Side::of_kind(&row.kind).map(|side| (side, row.name.clone()));
         self.resources.put(row);
@@ -317,7 +320,8 @@ impl View {
     fn delete_resource(&mut self, uid: Uid) {
         self.schedules.delete(uid);
         self.iam.delete(Kind::Resource, uid);
-        self.delete_schedule_lane(uid);
+        self.unused_lanes.remove(&uid);
+        self.delete_hidden_rule(uid);
         let linked = self.resources.by_uid(uid).and_then(|old| Some((Side::of_kind(&old.kind)?, old.name.clone())));
         self.resources.delete(uid);
         if let Some((side, region)) = linked {

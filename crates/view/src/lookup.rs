@@ -70,9 +70,9 @@ impl View {
         self.of_account(&self.bus_names, account).filter_map(|uid| self.buses.get(uid))
     }
 
-    /// All buses of all accounts.
+    /// All buses of all accounts that can store events.
     pub fn every_bus(&self) -> impl Iterator<Item = &Arc<Bus>> {
-        self.buses.values()
+        self.buses.values().filter(|bus| !crate::pipes::is_pipe_bus(bus.uid))
     }
 
     /// Returns all enabled rules that have a schedule, with their buses.

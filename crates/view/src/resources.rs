@@ -10,7 +10,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_policy::{DocumentKind, Policy};
 use bascule_statemachine::codec::control::rows::{ResourceRow, ResourceVersionRow};
-use bascule_statemachine::codec::control::{Pair, PutResource, Reference, ResourceKey, StoredSecret};
+use bascule_statemachine::codec::control::{Pair, PutResource, Reference, ResourceKey, StoredSecret, Target};
 use bascule_statemachine::control::archive::BUS_KIND;
 use bascule_statemachine::control::key_alias;
 use bascule_statemachine::control::log_settings::policy_document;
@@ -41,6 +41,8 @@ pub struct Resource {
     pub secrets: Vec<StoredSecret>,
     /// The text that no other resource of its kind with the same first reference has, or empty.
     pub unique_key: String,
+    /// What it reads and calls, if it is a pipe.
+    pub targets: Vec<Target>,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
     /// The resource policy's text; empty if there is none.
@@ -68,6 +70,7 @@ impl Resource {
             references: row.references,
             secrets: row.secrets,
             unique_key: row.unique_key,
+            targets: row.targets,
             tags: tags(row.tags),
             document: row.policy,
             policy,
@@ -111,6 +114,7 @@ impl Resource {
             policy: self.document.clone(),
             secrets: self.secrets.clone(),
             unique_key: self.unique_key.clone(),
+            targets: self.targets.clone(),
             ..PutResource::default()
         }
     }

@@ -2,15 +2,10 @@
 //!
 //! The bus has no entry among the names, so no request can name it: it gets no puts, rules, archives or tails.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bascule_model::arn::Arn;
-use bascule_model::bus;
-use bascule_model::delivery_log::LogConfig;
-use bascule_model::name::{AccountId, BusName, RuleName};
-use bascule_model::rule::{self, RuleState};
-use bascule_model::target::Input;
+use bascule_model::name::{AccountId, RuleName};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_statemachine::codec;
@@ -19,9 +14,7 @@ use bascule_statemachine::codec::control::schedule_runs::{LaneName, ScheduleLane
 use bascule_statemachine::codec::control::schedules::DEFAULT_GROUP;
 use bascule_statemachine::codec::control::schedules::GROUP_KIND;
 
-use crate::persistent::Map;
-use crate::transform::Transform;
-use crate::{Bus, Lane, PlacedRule, Rule, View, target_of};
+use crate::{Bus, Lane, PlacedRule, View, hidden_rules};
 
 /// The name of the hidden bus in metrics. No other bus can have it, because of its slash.
 const BUS_NAME: &str = "aws.scheduler/runs";
@@ -109,78 +102,13 @@ impl View {
         if self.lanes.contains_key(&uid) {
             return Some(());
         }
-        let bus = match self.buses.get(&schedule_bus_uid(account)) {
-            Some(bus) => Arc::clone(bus),
-            None => Arc::new(self.new_schedule_bus(account)?),
-        };
-        let mut target = target_of(stored.target.as_ref()?).ok()?;
-        // The data of a CloudEvent is then the schedule's input, and not the detail of the run's event.
-        if target.arn.resource_of("events", "api-destination").is_some() {
-            target.input = Input::Constant(String::new());
-        }
-        let (created_at, transform) = (ControlIndex(row.changed_at), Transform::Event);
-        let lane = Lane {
-            uid,
-            rule: uid,
-            bus: bus.uid,
-            created_at,
-            target,
-            transform,
-            paused: false,
-            resumed: Millis(0),
-            retry_asked: Millis(0),
-            tested: Millis(0),
-            changed: Millis(0),
-            order_changed_at: ControlIndex(0),
-        };
-        let (lane, bus_uid) = (Arc::new(lane), bus.uid);
-        let rule = Arc::new(hidden_rule(&bus, &row.name, &lane)?);
-        self.lanes.insert(uid, lane);
-        self.buses.insert(bus_uid, bus);
-        self.set_rule(PlacedRule { bus: bus_uid, name: row.name.as_str().into(), rule });
+        let bus = self.hidden_bus((schedule_bus_uid(account), BUS_NAME), account)?;
+        // The name is `GROUP.KEY`, with the group cut to fit, because it must be unique as a label of metrics.
+        let (group, key) = row.name.split_once('/')?;
+        let name = RuleName::parse(&format!("{group:.47}.{key}")).ok()?;
+        let lane = hidden_rules::lane((uid, uid, bus.uid), stored.target.as_ref()?, ControlIndex(row.changed_at))?;
+        self.put_hidden_rule(bus, (uid, &row.name, name), vec![Arc::new(lane)]);
         Some(())
-    }
-
-    fn new_schedule_bus(&self, account: AccountId) -> Option<Bus> {
-        let name = BusName::parse(BUS_NAME).ok()?;
-        Some(Bus {
-            uid: schedule_bus_uid(account),
-            account,
-            name: name.clone(),
-            settings: bus::Bus { name, description: String::new(), key_identifier: None, dead_letter: None },
-            audit_full_events: false,
-            region_only: false,
-            // It has no setting, and an input can hold a secret.
-            store_uncompressed: true,
-            ordering_key_path: None,
-            client_token_path: None,
-            deduplication_seconds: 0,
-            log: LogConfig::default(),
-            tags: BTreeMap::new(),
-            document: String::new(),
-            policy: None,
-            is_audit_bus: false,
-            consent: None,
-            // The cluster has a key of its own before any bus can have a customer-managed one.
-            key: self.shared_key(account)?,
-            rules: Map::default(),
-            rule_matcher: Arc::default(),
-            created: Millis(0),
-            changed: Millis(0),
-            changed_at: ControlIndex(0),
-        })
-    }
-
-    /// Does nothing for the uid of any other resource.
-    pub(super) fn delete_schedule_lane(&mut self, uid: Uid) {
-        let Some(PlacedRule { bus: bus_uid, name, .. }) = self.rules.remove(&uid) else { return };
-        self.lanes.remove(&uid);
-        self.unused_lanes.remove(&uid);
-        let Some(bus) = self.buses.get_mut(&bus_uid) else { return };
-        Arc::make_mut(bus).rules.remove(&name);
-        if bus.rules.is_empty() {
-            self.buses.remove(&bus_uid);
-        }
     }
 
     /// Lets the hidden buses follow a rotation of the data key that they share.
@@ -193,33 +121,4 @@ impl View {
             self.buses.insert(bus.uid, Arc::new(bus));
         }
     }
-}
-
-/// Its name is `GROUP.KEY`, with the group cut to fit, because it must be unique as a label of metrics.
-fn hidden_rule(bus: &Bus, stored_name: &str, lane: &Arc<Lane>) -> Option<Rule> {
-    let (group, key) = stored_name.split_once('/')?;
-    let name = RuleName::parse(&format!("{group:.47}.{key}")).ok()?;
-    let settings = rule::Rule {
-        bus: bus.name.clone(),
-        name: name.clone(),
-        pattern: None,
-        schedule: None,
-        state: RuleState::Enabled,
-        description: String::new(),
-        role: None,
-    };
-    Some(Rule {
-        uid: lane.uid,
-        account: bus.account,
-        creator: bus.account,
-        name,
-        settings,
-        tags: BTreeMap::new(),
-        pattern: None,
-        schedule: None,
-        targets: BTreeMap::from([(lane.target.id.as_str().to_owned(), Arc::clone(lane))]),
-        anchored: Millis(0),
-        fired: Millis(0),
-        changed_at: lane.created_at,
-    })
 }

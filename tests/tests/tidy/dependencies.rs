@@ -63,6 +63,7 @@ const FEATURES: &[(&str, &str)] = &[
     ("keys", ""),
     ("logs", ""),
     ("partners", "events"),
+    ("pipes", "delivery rules"),
     ("queues", "delivery"),
     ("quotas", ""),
     ("regions", ""),

@@ -12,14 +12,18 @@ use bascule_view::iam_index::Role;
 
 use crate::analysis::AccountAnalysis;
 use crate::analysis::subjects::Subject;
-use crate::target_authz::{DeliveryPermission, SCHEDULER_SERVICE, preview_permission};
+use crate::target_authz::{DeliveryPermission, PIPES_SERVICE, SCHEDULER_SERVICE, preview_permission};
 use crate::{ASSUME_ROLE, Caller, CallerKind, EVENTS_SERVICE};
 
 const PASS_ROLE: &str = "iam:PassRole";
 const PUT_TARGETS: &str = "events:PutTargets";
 /// A service that assumes the roles of targets, and the action that gives it a target.
 type Sender = (&'static str, &'static str);
-const SENDERS: [Sender; 2] = [(EVENTS_SERVICE, PUT_TARGETS), (SCHEDULER_SERVICE, "scheduler:CreateSchedule")];
+const SENDERS: [Sender; 3] = [
+    (EVENTS_SERVICE, PUT_TARGETS),
+    (SCHEDULER_SERVICE, "scheduler:CreateSchedule"),
+    (PIPES_SERVICE, "pipes:CreatePipe"),
+];
 /// The cost of resolving a request against the view.
 const LOOKUP_STEPS: usize = 200;
 
@@ -95,10 +99,10 @@ impl Search<'_> {
                 if self.ask(caller, action, &arn, &[])?.is_no()
                     && let Some([put, pass]) = self.add_target(role, (service, put_action), &rules, action, &target)?
                 {
-                    let (what, or) = if put_action == PUT_TARGETS {
-                        ("target", "events:TargetArn")
-                    } else {
-                        ("schedule", put_action)
+                    let (what, or) = match service {
+                        SCHEDULER_SERVICE => ("schedule", put_action),
+                        PIPES_SERVICE => ("pipe", put_action),
+                        _ => ("target", "events:TargetArn"),
                     };
                     let message = format!(
                         "it cannot perform {action} on `{arn}`, but can add a {what} that does so with the role `{}`; restrict iam:PassRole or {or}",

@@ -21,6 +21,10 @@ use crate::{AuthzRequest, Caller, ResourceRef, key_use, via_service, with_reques
 /// Returns the connection whose credentials a target with this ARN and route uses.
 #[must_use]
 pub fn connection_of<'a>(view: &'a View, target: &Arn, route: Route) -> Option<&'a Arc<Connection>> {
+    // The source of a pipe is named by its connection.
+    if let Some(name) = target.resource_of("events", "connection") {
+        return view.connection(view.account_here(target)?, name);
+    }
     view.connection_by_uid(route.connection().or_else(|| destination(view, target)?.reference("connection"))?)
 }
 

@@ -175,6 +175,7 @@ fn arrival_lines(arrival: &EventArrival) -> Vec<String> {
         EventOriginKind::Replay => ("replayed", "by the replay"),
         EventOriginKind::Redrive => ("sent again", "by"),
         EventOriginKind::Release => ("released from quarantine", "by"),
+        EventOriginKind::Pipe => ("read from its source", "by"),
         EventOriginKind::Webhook => ("received", "by the webhook source"),
     };
     let who = if origin.name.is_empty() { String::new() } else { format!(" {by} {}", origin.name) };

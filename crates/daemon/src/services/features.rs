@@ -32,6 +32,7 @@ pub const ALL: &[Feature] = &[
     bascule_keys::FEATURE,
     bascule_logs::FEATURE,
     bascule_partners::FEATURE,
+    bascule_pipes::FEATURE,
     bascule_queues::FEATURE,
     bascule_quotas::FEATURE,
     bascule_regions::FEATURE,

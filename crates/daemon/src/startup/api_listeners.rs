@@ -50,6 +50,8 @@ pub struct ApiListeners {
     pub console_links: Option<Arc<ConsoleLinks>>,
     /// Makes the backups that callers ask for, and the scheduled ones.
     pub backups: BackupService,
+    /// Lets pipes call the API as their roles.
+    pub signed: Arc<SignedApi>,
     /// Stops them.
     pub handle: ServiceHandle,
 }
@@ -111,12 +113,13 @@ pub async fn open(
     let console = console_socket.map(listener).zip(console_links.clone().map(site));
     let (grpc, responses) = (listener(grpc_socket), SignedApi::new(&stack, &api_services));
     services.responder.connect(&responses);
+    let signed = Arc::clone(&responses);
     let handle = ServiceHandle::start(&*runtimes.tasks(), TaskKind::Listener, |stop| async move {
         run(grpc, aws, console, stop).await;
         // Responses can call the API until here.
         drop(responses);
     });
-    Ok(ApiListeners { addresses, console_links, backups, handle })
+    Ok(ApiListeners { addresses, console_links, backups, signed, handle })
 }
 
 async fn run(
@@ -190,6 +193,7 @@ fn api_services(
         crypto: Arc::clone(&bootstrap.payload_crypto),
         propose: services.auditor.wrap(Arc::clone(&services.groups) as _),
         leaders: Arc::clone(&services.leaders),
+        node_queries: Arc::clone(&services.groups) as _,
         handles: Arc::clone(&bootstrap.keys.handles),
         sessions: Arc::clone(&bootstrap.keys.sessions),
         audit_logs: AuditLogs::new(Arc::clone(&services.audit_copies) as _, runtimes.tasks()),

@@ -56,6 +56,7 @@ pub struct RunningNode {
     tasks: [ServiceHandle; 4],
     links: ServiceHandle,
     delivery: ServiceHandle,
+    pipes: ServiceHandle,
     freshness: ServiceHandle,
 }
 
@@ -125,6 +126,7 @@ impl RunningNode {
         };
         let (region_socket, region) = bind_if_set("listen.region", settings.listen.region).await?.unzip();
         let links = regions::start(settings, &services, forwarder, region_socket, env, meter, runtimes);
+        let pipes = crate::services::pipes::start(bootstrap, &services, (&delivery, &api.signed), meter, runtimes);
         let delivery = ServiceHandle::start(&*runtimes.permanent_tasks(), TaskKind::Leading, |stop| {
             features::start_workers(&delivery, &services.leaders, meter, &stop);
             delivery.run(stop)
@@ -134,7 +136,7 @@ impl RunningNode {
         let quotas = quotas::start(&services, Arc::clone(&databases.rows) as _, env, meter, runtimes);
         let backups = crate::maintenance::backup::scheduled::start(settings, &api.backups, runtimes)?;
         let tasks = [alarms, observers.start_discovery(&services, runtimes), quotas, backups];
-        Ok(Self { services, api, region, revocations, recorder, observers, tasks, links, delivery, freshness })
+        Ok(Self { services, pipes, api, region, revocations, recorder, observers, tasks, links, delivery, freshness })
     }
 
     /// Returns the groups and the view, for readiness checks.
@@ -143,13 +145,15 @@ impl RunningNode {
         &self.services
     }
 
-    /// Stops the API, then deliveries, then the groups. Returns `false` if any stage times out.
+    /// Stops pipes, then the API, then deliveries, then the groups. Returns `false` if any stage times out.
     pub async fn stop(self, limit: Duration) -> bool {
-        let Self { services, recorder, observers, tasks, api, links, delivery, freshness, .. } = self;
+        let Self { services, recorder, observers, tasks, pipes, api, links, delivery, freshness, .. } = self;
+        let eighth = limit / 8;
+        // Pipes go first, because they confirm the messages of built-in queues through the API.
+        log_stop("pipes", pipes.stop(eighth).await);
         tracing::info!("no longer accepting calls");
         services.audit.stopping();
         tasks.iter().for_each(ServiceHandle::signal);
-        let eighth = limit / 8;
         // Calls get the largest share, because a queue receive can wait for 20 s.
         let stopped = tokio::join!(api.handle.stop(eighth * 5), links.stop(eighth * 5));
         let mut orderly = log_stop("calls", stopped == (true, true));

@@ -1,6 +1,7 @@
 //! Invokes response targets: finds the object in the event or the target's input, and calls the API as the role.
 
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -9,7 +10,7 @@ use bascule_api::reasons::{Again, Reason};
 use bascule_api::status::Refusal;
 use bascule_api::v1::{DeactivateEventSourceRequest, UpdateWebhookSourceRequest};
 use bascule_authz::target_authz::rule_arn;
-use bascule_ingress::signed::{RuleSession, SignedApi};
+use bascule_ingress::signed::{RESPONSE_LISTENER, RuleSession, SignedApi};
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::id::SINGLE_USE_REQUEST_PREFIX;
@@ -21,6 +22,8 @@ use bascule_targets::outcome::{AttemptOutcome, EventText, Quotation};
 use bascule_view::View;
 
 use crate::finding::OBJECTS_LIMIT_COUNT;
+
+const CALL_DEADLINE: Duration = Duration::from_secs(10);
 
 /// The invoker of response targets.
 #[derive(Default)]
@@ -51,7 +54,14 @@ impl Responder {
         let cause = [&event["source"], &event["detail"]["type"]].map(Value::as_str);
         let user_agent = format!("bascule-response ({})", cause.into_iter().flatten().collect::<Vec<_>>().join(" "));
         let event_id = invocation.binding.event.to_string();
-        let session = RuleSession { rule: &rule, role, name: &event_id, user_agent: &user_agent };
+        let session = RuleSession {
+            rule: &rule,
+            role,
+            name: &event_id,
+            user_agent: &user_agent,
+            listener: RESPONSE_LISTENER,
+            deadline: CALL_DEADLINE,
+        };
         // A repeated attempt must not undo what a person has decided since. A test event, which its caller can make
         // up, changes nothing.
         let validate_only = invocation.sequence.is_none();
@@ -94,21 +104,22 @@ impl Call {
                 let status = AccessKeyStatus::Inactive.into();
                 let update =
                     UpdateAccessKeyRequest { user_name, access_key_id: name, status, request_id, validate_only };
-                api.call_for_rule(session, update).await
+                api.call_for_rule(session, update).await.map(drop)
             }
             ResponseAction::RevokeRoleSessions => {
                 let revoke = RevokeRoleSessionsRequest { role_name: name, request_id, validate_only };
-                api.call_for_rule(session, revoke).await
+                api.call_for_rule(session, revoke).await.map(drop)
             }
             ResponseAction::PauseWebhookSource => {
                 let paused = Some(true);
                 let pause =
                     UpdateWebhookSourceRequest { name, paused, request_id, validate_only, ..Default::default() };
-                api.call_for_rule(session, pause).await
+                api.call_for_rule(session, pause).await.map(drop)
             }
-            ResponseAction::DeactivateEventSource => {
-                api.call_for_rule(session, DeactivateEventSourceRequest { name, request_id, validate_only }).await
-            }
+            ResponseAction::DeactivateEventSource => api
+                .call_for_rule(session, DeactivateEventSourceRequest { name, request_id, validate_only })
+                .await
+                .map(drop),
         }
     }
 }

@@ -106,6 +106,7 @@ impl ApiService {
             warnings: Vec::new(),
             version: Bytes::new(),
             unique_key: String::new(),
+            targets: Vec::new(),
             keep_previous_secrets_until: Millis(0),
             generated_secrets: Vec::new(),
         };
@@ -121,6 +122,7 @@ impl ApiService {
         }
         let mut put = command(kind.name, &change.name, &resource, old);
         (put.secrets, put.version, put.unique_key) = (secrets, draft.version, draft.unique_key);
+        put.targets = draft.targets;
         put.limit = (kind.limit)(&cluster.quotas);
         // Only the request itself tells an empty policy, which removes the old one, from an absent one.
         if request.is_set("policy") {

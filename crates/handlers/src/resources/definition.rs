@@ -22,6 +22,7 @@ use bascule_model::name::{AccountId, DestinationName};
 use bascule_model::time::Millis;
 use bascule_permissions::operation::OperationRequest;
 use bascule_permissions::resources::{Permission, Reference};
+use bascule_statemachine::codec::control::Target;
 use bascule_statemachine::level::resources::ResourceLevels;
 use bascule_view::{Resource, View};
 
@@ -142,6 +143,8 @@ pub struct Draft<'a, C> {
     /// Unless empty, apply refuses a second resource of this kind with the same text and the same first reference. The
     /// refusal quotes it: "... already has this TEXT".
     pub unique_key: String,
+    /// What a pipe reads and calls, each with its route.
+    pub targets: Vec<Target>,
     /// Until when a secret that this change replaces stays valid. Zero ends it at once.
     pub keep_previous_secrets_until: Millis,
     /// Secret fields of `resource` that were generated. The response's `Secret` field of the same name shows each once;
@@ -162,6 +165,7 @@ impl<'a, C> Draft<'a, C> {
             warnings: self.warnings,
             version: self.version,
             unique_key: self.unique_key,
+            targets: self.targets,
             keep_previous_secrets_until: self.keep_previous_secrets_until,
             generated_secrets: self.generated_secrets,
         }

@@ -13,7 +13,7 @@ use bascule_statemachine::codec::control::{self, PutResource, ResourceKey};
 use bascule_statemachine::control::archive::BUS_KIND;
 use bascule_statemachine::control::destination;
 use bascule_statemachine::level::Feature;
-use bascule_statemachine::level::resources::ResourceLevels;
+use bascule_statemachine::level::resources::{PIPE, ResourceLevels};
 use bascule_view::{Connection, Resource, View};
 
 use super::{Reference, member};
@@ -112,9 +112,11 @@ pub(super) fn refers_to(view: &View, resource: &Resource, (arn, key): &(Arn, Res
 pub fn fits(view: &View, kind: &str, name: &str, login: AuthKind, claim: Option<&AwsClaim>) -> bool {
     let is_http = kind == destination::KIND;
     match login {
+        // A pipe's name does not tell its source, so the pipe checks the rest.
+        AuthKind::Nkey if kind == PIPE.kind => true,
         // A connection that names its services is meant only for those.
         AuthKind::Aws => {
-            name.starts_with("kafka/")
+            (name.starts_with("kafka/") || kind == PIPE.kind)
                 && view.has(Feature::KafkaLogins)
                 && claim.is_some_and(|it| it.services.is_empty())
         }

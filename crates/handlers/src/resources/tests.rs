@@ -21,6 +21,7 @@ fn old() -> Resource {
         references: Vec::new(),
         secrets: Vec::new(),
         unique_key: String::new(),
+        targets: Vec::new(),
         tags,
         document: "{}".to_owned(),
         policy: None,

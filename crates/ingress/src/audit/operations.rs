@@ -15,6 +15,7 @@ pub(super) fn source(action: &str) -> &'static str {
         "sts" => "sts.amazonaws.com",
         "kms" => "kms.amazonaws.com",
         "logs" => "logs.amazonaws.com",
+        "pipes" => "pipes.amazonaws.com",
         "scheduler" => "scheduler.amazonaws.com",
         "schemas" => "schemas.amazonaws.com",
         "organizations" => "organizations.amazonaws.com",

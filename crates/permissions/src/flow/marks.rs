@@ -42,7 +42,7 @@ pub(super) const CHECKED_ELSEWHERE: [(&str, &str); 3] = [
          UpdateEventBus.kms_key_identifier UpdateEventBus.dead_letter_config UpdateEventBus.log_config \
          UpdateEventBus.audit_full_events UpdateEventBus.region_only UpdateEventBus.ordering_key_path \
          UpdateQueue.kms_key_identifier UpdateQueue.redrive_policy UpdateLogGroup.kms_key_identifier \
-         UpdateArchive.kms_key_identifier UpdateArchive.policy",
+         UpdateArchive.kms_key_identifier UpdateArchive.policy CreatePipe UpdatePipe",
     ),
 ];
 

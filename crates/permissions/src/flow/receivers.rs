@@ -14,10 +14,11 @@ use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::target::Route;
 use bascule_statemachine::level::resources::{LOG_GROUP, ResourceLevels};
+use bascule_view::pipes::Part;
 use bascule_view::{Bus, log_groups};
 
 use crate::connection_users::{self, User};
-use crate::flow::{Call, as_operator, marks, read_bus, read_history, schedule_inputs};
+use crate::flow::{Call, as_operator, marks, pipes, read_bus, read_history, schedule_inputs};
 use crate::operation::Operation;
 use crate::{Access, ConditionKeyValue, ResourceLookup, schedules};
 
@@ -121,10 +122,14 @@ fn read_log(call: &Call<'_>, bus: &Bus) -> Option<Access> {
     Some(unless_allowed(call, read_history(named).requiring(AllowIfStrict), &update))
 }
 
-/// Returns the permissions to read what these targets get: the events of a bus, or the inputs of schedules.
+/// Returns the permissions to read what these targets get: events of a bus, inputs of schedules or records of a pipe.
 fn read_targets(call: &Call<'_>, targets: &mut dyn Iterator<Item = User<'_>>, requirement: Requirement) -> Vec<Access> {
     let targets: Vec<_> = targets.collect();
     let each = targets.iter().filter_map(|user| {
+        if let Some(part) = user.pipe_part {
+            // The right to change a pipe is no substitute, because that change needs this permission too.
+            return Some(pipes::read_records(call, user.rule).filter(|_| part != Part::Source)?.requiring(requirement));
+        }
         if let Some(group) = user.schedule_group {
             let on_group = |operation| Access::of(operation, schedules::schedule(group, "*", call.scope));
             let requirement = if user.is_left_over { NoDeny } else { requirement };

@@ -25,9 +25,12 @@ pub(super) const PUT_EVENTS: &str = "events:PutEvents";
 const ASSUME_ROLE: &str = "sts:AssumeRole";
 const WEB_IDENTITY: &str = "sts:AssumeRoleWithWebIdentity";
 pub(super) const SCHEDULER_SERVICE: &str = "scheduler.amazonaws.com";
-/// What the services besides `events.amazonaws.com` do: run schedules, move dead letters, and put alarms and audit records.
-const OTHER_SERVICES: [(&str, &str); 4] = [
+pub(super) const PIPES_SERVICE: &str = "pipes.amazonaws.com";
+/// What the services besides `events.amazonaws.com` do: run schedules and pipes, move dead letters, and put alarms and
+/// audit records.
+const OTHER_SERVICES: [(&str, &str); 5] = [
     (ASSUME_ROLE, SCHEDULER_SERVICE),
+    (ASSUME_ROLE, PIPES_SERVICE),
     ("sqs:SendMessage", "sqs.amazonaws.com"),
     (PUT_EVENTS, "cloudwatch.amazonaws.com"),
     (PUT_EVENTS, "cloudtrail.amazonaws.com"),

@@ -171,6 +171,9 @@ impl Space {
             Variable::Source if self.base.principal == super::attachment::SCHEDULER_SERVICE => {
                 vec![format!("arn:{partition}:scheduler:{region}:{ANY_ACCOUNT}:schedule-group/%")]
             }
+            Variable::Source if self.base.principal == super::attachment::PIPES_SERVICE => {
+                vec![format!("arn:{partition}:pipes:{region}:{ANY_ACCOUNT}:pipe/%")]
+            }
             Variable::Source if self.is_generic => {
                 [region, "%"].map(|region| format!("arn:{partition}:events:{region}:{ANY_ACCOUNT}:rule/%~")).into()
             }

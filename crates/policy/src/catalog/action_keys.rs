@@ -44,6 +44,7 @@ const WITH_REQUEST_TAGS: &[&str] = &[
     "logs:CreateDelivery",
     "logs:CreateLogGroup",
     "logs:PutDelivery*",
+    "pipes:CreatePipe",
     "scheduler:CreateScheduleGroup",
     "schemas:Create*",
     "sqs:CreateQueue",

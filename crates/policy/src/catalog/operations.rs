@@ -30,7 +30,7 @@ use super::{
     REGION_LINK, REGISTRY, REPLAY, ROLE, ROOT, RULE, ResourceType, SCHEDULE, SCHEDULE_GROUP, SCHEMA, TARGET, UNIT,
     USER, VALIDATOR, WEBHOOK_SOURCE,
 };
-use super::{LOG_DELIVERY, LOG_DESTINATION, LOG_POLICY, LOG_SOURCE};
+use super::{LOG_DELIVERY, LOG_DESTINATION, LOG_POLICY, LOG_SOURCE, PIPE};
 
 macro_rules! operations {
     ($($name:ident $action:literal $effect:ident [$($resource:ident),*];)+) => {
@@ -259,6 +259,14 @@ operations! {
     UpdateScheduleGroup "bascule:UpdateScheduleGroup" changes [SCHEDULE_GROUP];
     DeleteScheduleGroup "scheduler:DeleteScheduleGroup" changes [SCHEDULE_GROUP];
     ListScheduleGroups "scheduler:ListScheduleGroups" reads [];
+    CreatePipe "pipes:CreatePipe" changes [PIPE];
+    DescribePipe "pipes:DescribePipe" reads [PIPE];
+    UpdatePipe "pipes:UpdatePipe" changes [PIPE];
+    DeletePipe "pipes:DeletePipe" changes [PIPE];
+    ListPipes "pipes:ListPipes" reads [];
+    StartPipe "pipes:StartPipe" changes [PIPE];
+    StopPipe "pipes:StopPipe" changes [PIPE];
+    GetPipeStatus "pipes:DescribePipe" reads [PIPE];
     CreateDiscoverer "schemas:CreateDiscoverer" changes [DISCOVERER];
     DescribeDiscoverer "schemas:DescribeDiscoverer" reads [DISCOVERER];
     UpdateDiscoverer "schemas:UpdateDiscoverer" changes [DISCOVERER];

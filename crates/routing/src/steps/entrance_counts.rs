@@ -71,8 +71,8 @@ impl EntranceCounts {
         self.add_lane(view, lane, Way::Denied);
     }
 
-    /// Counts a delivered test event, which makes no step.
-    pub fn add_tested(&self, view: &View, lane: &Lane) {
+    /// Counts a delivery that makes no step: a test event, or a record of a pipe.
+    pub fn add_delivered(&self, view: &View, lane: &Lane) {
         self.add_lane(view, lane, Way::Delivered);
     }
 

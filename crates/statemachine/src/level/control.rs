@@ -267,7 +267,7 @@ levels! {
     struct PutResource: GenericResources {
         kind, name, spec, references, tags, policy, create, limit, is_child: ResourceRelations,
         foreign_references: ResourceRelations, version: ResourceRelations, deleted_version: ResourceRelations,
-        secrets: ResourceRelations, unique_key: ResourceRelations,
+        secrets: ResourceRelations, unique_key: ResourceRelations, targets: Pipes,
     } and put_level;
     struct StoredSecret: ResourceRelations { field, value, previous, previous_until_ms };
     struct schedules::ScheduleSpec: Scheduler {

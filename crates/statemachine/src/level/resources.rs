@@ -9,6 +9,7 @@ use crate::codec::control::{
 use crate::codec::{self, replay};
 use crate::control::{archive, destination};
 pub use crate::level::log_resources::{LOG_DELIVERY, LOG_DELIVERY_DESTINATION, LOG_DELIVERY_SOURCE, LOG_POLICY};
+pub use crate::level::pipes::PIPE;
 use crate::level::{Feature, NeedsLevel};
 pub use crate::resource_arn::{ArnForm, NameForm};
 
@@ -461,6 +462,7 @@ pub const API_KINDS: &[ResourceLevels] = &[
     SCHEDULE_GROUP,
     REGISTRY,
     SCHEMA,
+    PIPE,
 ];
 
 /// The hidden resource that ends a session of the console. Its name is the session's id.

@@ -135,7 +135,7 @@ levels! {
     struct Origin: History { kind as OriginKind, name, account, request_id };
     enum OriginKind: History {
         Unspecified, Put, Schedule, Bus, Region, Audit, Alarm, Replay, Redrive, Partner: Partners,
-        Webhook: WebhookSources, Finding: Findings, Release: EventValidation,
+        Webhook: WebhookSources, Finding: Findings, Release: EventValidation, Pipe: Pipes,
     };
     struct Attempts: History { attempts };
     struct Attempt: History {

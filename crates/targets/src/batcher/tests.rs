@@ -64,6 +64,8 @@ fn attempt<'a>(
         order: None,
         attributes: Vec::new(),
         deduplication_id: None,
+        record_key: None,
+        answer: None,
     };
     let abandoned = Arc::clone(abandoned);
     Box::pin(batcher.send(message, Arc::new(move || !abandoned.load(Ordering::Acquire))))

@@ -35,7 +35,7 @@ use crate::kinds::api_destination::clients::Clients;
 use crate::kinds::api_destination::cloud_event::CloudEvent;
 use crate::kinds::api_destination::prepared::PreparedDestinations;
 use crate::kinds::api_destination::request::{InvalidHttpRequest, RequestParts};
-use crate::limits::HTTP_RESPONSE_LIMIT_BYTES;
+use crate::limits::{ANSWER_LIMIT_BYTES, HTTP_RESPONSE_LIMIT_BYTES};
 use crate::outcome::{AttemptOutcome, EventText, Quotation};
 use crate::sinks;
 use crate::tokens::TargetTokens;
@@ -225,10 +225,14 @@ impl DestinationInvoker {
         let limits = ApiDestination.call_limits(target);
         let request = parts.request()?;
         let url = request.uri().clone();
-        let answer = http.call_for_start(request, HTTP_RESPONSE_LIMIT_BYTES, limits.timeout).await;
+        let limit_bytes = if invocation.answer.is_some() { ANSWER_LIMIT_BYTES } else { HTTP_RESPONSE_LIMIT_BYTES };
+        let answer = http.call_for_start(request, limit_bytes, limits.timeout).await;
         let mut outcome = match &answer {
             Ok(answer) => {
                 invocation.http_status.get_or_init(|| answer.status);
+                if let Some(slot) = invocation.answer.as_ref().filter(|_| answer.is_complete) {
+                    slot.get_or_init(|| answer.body.clone());
+                }
                 if matches!(answer.status, 401 | 407) && token.is_some() {
                     tokens.rejected();
                 }

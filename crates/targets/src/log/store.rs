@@ -140,7 +140,7 @@ impl GroupWriter<'_> {
     }
 
     fn source_arn(&self) -> Result<Arn, StoreError> {
-        let arn = match self.lane.filter(|lane| lane.is_of_schedules()) {
+        let arn = match self.lane.filter(|lane| lane.is_of_schedules() || lane.pipe_part().is_some()) {
             Some(lane) => rule_arn(self.view, lane),
             None => {
                 self.view.cluster.as_ref().map(|it| Arn::bus(&it.scope.of_account(self.bus.account), &self.bus.name))

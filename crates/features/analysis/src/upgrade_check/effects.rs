@@ -216,6 +216,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::PatternSearch, ON_REQUEST),
+    (Feature::Pipes, ON_REQUEST),
     (Feature::PlainHttp, ON_REQUEST),
     (Feature::QueueAlarms, ON_REQUEST),
     (

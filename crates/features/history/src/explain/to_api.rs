@@ -41,6 +41,7 @@ pub(super) fn origin(origin: &Origin) -> EventOrigin {
         OriginKind::Redrive => EventOriginKind::Redrive,
         OriginKind::Partner => EventOriginKind::Partner,
         OriginKind::Webhook => EventOriginKind::Webhook,
+        OriginKind::Pipe => EventOriginKind::Pipe,
         OriginKind::Release => EventOriginKind::Release,
     };
     EventOrigin { kind: kind.into(), name: origin.name.clone(), call_id: origin.request_id.clone() }

@@ -54,6 +54,9 @@ pub struct PutResource {
     /// Unless empty, no other resource of this kind with the same first reference may have this text.
     #[prost(string, tag = "14")]
     pub unique_key: String,
+    /// What a pipe reads and calls, each with the route that the proposer has chosen. Needs feature level 4.
+    #[prost(message, repeated, tag = "15")]
+    pub targets: Vec<super::Target>,
 }
 
 /// The value of a secret field. Like a connection's credentials, it is encrypted with the log and the table that hold it.

@@ -61,6 +61,8 @@ pub enum OriginKind {
     Finding = 11,
     /// The redrive of a quarantined event.
     Release = 12,
+    /// A pipe.
+    Pipe = 13,
 }
 
 /// The attempts that a leader has made since its previous checkpoint. Applying them changes no row.

@@ -5,7 +5,7 @@ use bascule_api::status::Refusal;
 use bascule_audit::attributes::Attribute;
 use bascule_audit::record::Log;
 use bascule_authz::analysis::AccountAnalysis;
-use bascule_authz::target_authz::role_of;
+use bascule_authz::target_authz::{role_of, source_actions};
 use bascule_handlers::page::Page;
 use bascule_ingress::audit::is_data;
 use bascule_ingress::stack::{Authorized, Validated};
@@ -15,6 +15,7 @@ use bascule_model::uid::Uid;
 use bascule_permissions::operation::Operation;
 use bascule_policy::analysis::{Answer, Code, Finding};
 use bascule_targets::kinds;
+use bascule_view::pipes::Part;
 
 use super::listing::{self, Listing};
 use super::usage::{self, Coverage, Usage};
@@ -42,9 +43,12 @@ fn add_deliveries(account: &AccountAnalysis, usage: &mut Usage) {
     for lane in account.view.lanes_from(Uid(0)) {
         if let Some(role) = role_of(&account.view, lane).filter(|role| role.account() == Some(account.scope.account()))
             && let Some(role) = account.view.iam.role_of(&role.to_string())
-            && let Some(kind) = kinds::of(&lane.target)
         {
-            usage.entry(role.uid).or_default().insert(kind.action().to_owned());
+            let actions = match lane.pipe_part() {
+                Some(Part::Source) => source_actions(&lane.target.arn).to_vec(),
+                _ => Vec::from_iter(kinds::of(&lane.target).map(|kind| kind.action())),
+            };
+            usage.entry(role.uid).or_default().extend(actions.into_iter().map(str::to_owned));
         }
     }
 }

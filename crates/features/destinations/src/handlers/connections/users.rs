@@ -54,9 +54,14 @@ pub(super) fn check_tls(view: &View, stored: &Connection) -> Result<(), Fault> {
     Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason))
 }
 
-fn used_by(stored: &Connection, User { bus, rule, target, schedule_group, .. }: &User<'_>, advice: &str) -> Fault {
+fn used_by(
+    stored: &Connection,
+    User { bus, rule, target, schedule_group, pipe_part, .. }: &User<'_>,
+    advice: &str,
+) -> Fault {
     let reason = match schedule_group {
         Some(group) => format!("is used by target `{}` of schedules in the group `{group}`: {advice}", target.arn),
+        None if pipe_part.is_some() => format!("is used by the {} of pipe `{}`: {advice}", target.id, rule.name),
         None => format!("is used by target `{}` of rule `{}` on bus `{}`: {advice}", target.id, rule.name, bus.name),
     };
     Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason)

@@ -53,6 +53,9 @@ pub struct ResourceRow {
     /// The numbers of its versions, ascending.
     #[prost(uint32, repeated, tag = "15")]
     pub versions: Vec<u32>,
+    /// See the field of this name in `PutResource`.
+    #[prost(message, repeated, tag = "16")]
+    pub targets: Vec<crate::codec::control::Target>,
 }
 
 /// Row of `ResourceVersions`. It never changes.

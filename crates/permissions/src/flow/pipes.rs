@@ -1,0 +1,98 @@
+//! The effects of calls on a pipe. A caller that decides where its records go must be allowed to read its source.
+
+use bascule_api::fields::Fields;
+use bascule_api::v1::CreatePipeRequest;
+use bascule_authz::Requirement::{self, Allow, NoCallerDeny, NoDeny};
+use bascule_authz::target_authz::{USE_CONNECTION, connection_of};
+use bascule_model::arn::Arn;
+use bascule_model::target::Route;
+use bascule_statemachine::level::resources::PIPE;
+use bascule_targets::route;
+use bascule_view::pipes::Part;
+use bascule_view::{Lane, Rule};
+
+use crate::flow::Call;
+use crate::operation::Operation;
+use crate::target_use::{TargetUse, UsedTarget, distinct, use_connection};
+use crate::{Access, ResourceLookup, rules};
+
+const CALLED_PARTS: [Part; 3] = [Part::Enrichment, Part::Target, Part::DeadLetters];
+
+/// A pipe is created, or gets other settings. The handler refuses what cannot be parsed here.
+pub(super) fn configured(call: &Call<'_>) -> Option<Vec<Access>> {
+    if call.only_describes() {
+        return None;
+    }
+    let stored = call.resource().filter(|_| call.operation != Operation::CreatePipe);
+    let mut settings = Fields::of_encoded(PIPE.request, stored.map_or(&[], |it| &it.spec));
+    settings.take(call.request);
+    let pipe: CreatePipeRequest = settings.message();
+    let role = Arn::parse("RoleArn", &pipe.role_arn).ok();
+    let routed = |part: Part, text: &str| {
+        let arn = Arn::parse("Arn", text).ok()?;
+        let old = stored.and_then(|it| call.view.pipe_lane(it.uid, part)).map(|lane| &lane.target);
+        Some((route::resolve(call.view, call.on.owner, &arn, old).unwrap_or(Route::Recorded), arn))
+    };
+    let mut all = rules::pass_role_accesses([pipe.role_arn.as_str()], call.on, call.scope);
+    let source = if pipe.source.starts_with("arn:") { &pipe.source } else { &pipe.connection_arn };
+    all.extend(routed(Part::Source, source).iter().flat_map(|(route, arn)| read_source(call, (arn, *route), Allow)));
+    for (part, text) in CALLED_PARTS.into_iter().zip([&pipe.enrichment, &pipe.target, &pipe.dead_letter_queue_arn]) {
+        let Some((route, arn)) = routed(part, text) else { continue };
+        let (source, account, role) = (call.on.clone(), call.on.owner, role.as_ref());
+        let used = UsedTarget { source, account, arn: &arn, route, role, role_of_rule: None, dead_letter: None };
+        // A path, and the default for an outbox, can give an event any value.
+        let fixed = |text: &String| (!text.is_empty() && !text.starts_with("$.")).then(|| text.clone());
+        let events = || vec![[fixed(&pipe.event_source), fixed(&pipe.detail_type)]];
+        all.extend(used.accesses_for(TargetUse::Configure, &events, call.view, call.scope));
+    }
+    Some(distinct(all.into_iter()))
+}
+
+/// A pipe does again what it was configured for, so only a `Deny` refuses.
+pub(super) fn started(call: &Call<'_>) -> Option<Vec<Access>> {
+    let source = &call.view.pipe_lane(call.uid()?, Part::Source)?.target;
+    let mut all = read_source(call, (&source.arn, source.route), NoDeny);
+    all.extend(on_targets(call, TargetUse::Trigger)?);
+    Some(distinct(all.into_iter()))
+}
+
+/// A pipe stops, or loses its targets and its role.
+pub(super) fn interrupted(call: &Call<'_>) -> Option<Vec<Access>> {
+    on_targets(call, TargetUse::Remove).filter(|_| !call.only_describes())
+}
+
+fn on_targets(call: &Call<'_>, how: TargetUse) -> Option<Vec<Access>> {
+    let (view, scope, pipe) = (call.view, call.scope, call.uid()?);
+    let lanes = CALLED_PARTS.into_iter().filter_map(|part| view.pipe_lane(pipe, part));
+    Some(distinct(lanes.flat_map(|lane| UsedTarget::stored(lane, view, scope).accesses(how, view, scope))))
+}
+
+/// Returns the permissions to take records from a queue, or from whatever a connection logs in to.
+fn read_source(call: &Call<'_>, (arn, route): (&Arn, Route), requirement: Requirement) -> Vec<Access> {
+    let mut all = Vec::new();
+    if arn.service() == "sqs" {
+        let mut queue = call.scope.by_arn(&arn.to_string());
+        // A built-in queue with the same ARN has nothing to do with one in AWS, which judges its own policy.
+        let requirement = if route == Route::Local { requirement } else { NoCallerDeny };
+        if route != Route::Local {
+            queue.lookup = ResourceLookup::Elsewhere;
+        }
+        let take = [Operation::ReceiveMessage, Operation::DeleteMessage];
+        all.extend(take.map(|operation| Access::of(operation, queue.clone()).requiring(requirement)));
+    }
+    if let Some(connection) = connection_of(call.view, &arn.canonical(), route).filter(|it| it.account == call.on.owner)
+    {
+        let receiver = if arn.service() == "sqs" { arn.to_string() } else { call.on.arn.clone() };
+        all.extend(use_connection(connection, Some(&receiver), requirement, call.view, call.scope));
+    }
+    all
+}
+
+/// Returns the permission to read the records of the pipe with this hidden rule.
+pub(super) fn read_records(call: &Call<'_>, pipe: &Rule) -> Option<Access> {
+    let Lane { target: source, .. } = &**call.view.pipe_lane(pipe.uid, Part::Source)?;
+    Some(match connection_of(call.view, &source.arn, source.route) {
+        Some(connection) => Access::to(USE_CONNECTION, call.scope.connection(connection.name.as_str())),
+        None => Access::of(Operation::ReceiveMessage, call.scope.by_arn(&source.arn.to_string())),
+    })
+}
