@@ -4,26 +4,29 @@
 //! Out: for each message, whether its queues have taken it.
 //! Never: creating an exchange or a queue, or counting a message that no queue took.
 //!
-//! `lapin` does not fit, because it takes only its own socket type. This client only publishes. An idle connection
-//! answers no pings, so it is not kept for long.
+//! `lapin` does not fit, because it takes only its own socket type. A publisher's idle connection answers no pings, so
+//! it is not kept for long.
 
 mod channel;
+mod login;
 mod reply;
 mod request;
 mod session;
+pub(crate) mod source;
 
 use std::sync::Arc;
 
 use bascule_egress::{Address, Outbound, Security, Stream};
 use bascule_model::ambient::PortFuture;
-use bascule_model::connection::{Auth, Secret};
+use bascule_model::connection::Secret;
 use bascule_targets::adapter::{Adapter, AdapterPorts, Sink, SinkSetup};
 use bascule_targets::key_template::KeyTemplate;
 use bascule_targets::outcome::{AttemptOutcome, NEEDS_SUCCESS};
 use bascule_targets::service::{Protocol, ServiceSettings};
 
+use self::login::Credentials;
 use self::session::Session;
-use crate::failures::{invalid, unusable_login};
+use crate::failures::invalid;
 use crate::publisher::{self, Broker};
 use crate::settings;
 use crate::wire::Wire;
@@ -45,8 +48,7 @@ impl Adapter for RabbitMqAdapter {
         let broker = RabbitMq {
             outbound: ports.outbound.clone(),
             security: setup.security.clone(),
-            auth: setup.connection.auth.clone(),
-            has_certificate: setup.connection.tls.client.is_some() && matches!(setup.security, Security::Tls(_)),
+            credentials: Credentials::of(&setup),
             virtual_host,
             exchange,
             routing_key,
@@ -58,26 +60,10 @@ impl Adapter for RabbitMqAdapter {
 struct RabbitMq {
     outbound: Outbound,
     security: Security,
-    auth: Auth,
-    has_certificate: bool,
+    credentials: Credentials,
     virtual_host: String,
     exchange: String,
     routing_key: KeyTemplate,
-}
-
-impl RabbitMq {
-    /// Returns the SASL mechanism and its response.
-    fn login(&self, bearer: Option<&Secret>) -> Result<(&'static str, Secret), AttemptOutcome> {
-        let plain = |user: &str, password: &Secret| ("PLAIN", Secret::new(format!("\0{user}\0{}", password.reveal())));
-        match (&self.auth, bearer) {
-            // RabbitMQ takes the user's name from the token.
-            (_, Some(token)) => Ok(plain("bascule", token)),
-            (Auth::Basic { user, password }, _) => Ok(plain(user, password)),
-            (Auth::None, _) if self.has_certificate => Ok(("EXTERNAL", Secret::default())),
-            (Auth::None, _) => Ok(("ANONYMOUS", Secret::default())),
-            (other, _) => Err(unusable_login("RabbitMQ", other)),
-        }
-    }
 }
 
 impl Broker for RabbitMq {
@@ -97,7 +83,7 @@ impl Broker for RabbitMq {
         bearer: Option<&'a Secret>,
     ) -> PortFuture<'a, Result<Self::Session, AttemptOutcome>> {
         Box::pin(async move {
-            let (mechanism, response) = self.login(bearer)?;
+            let (mechanism, response) = self.credentials.sasl(bearer)?;
             let wire = Wire::new(self.outbound.connect(to, &self.security).await?);
             Session::start(wire, mechanism, &response, &self.virtual_host, &self.exchange).await
         })

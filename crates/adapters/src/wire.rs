@@ -16,6 +16,8 @@ use bascule_targets::outcome::AttemptOutcome;
 const REPLY_LIMIT_BYTES: usize = 1_024 * 1_024;
 /// The space that is reserved for one read.
 const READ_BYTES: usize = 8 * 1_024;
+/// The same for a consumer, which gets many messages at once.
+const CONSUMER_READ_BYTES: usize = 64 * 1_024;
 
 /// Bytes that are not a valid reply, with the reason.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,6 +32,12 @@ impl From<Malformed> for AttemptOutcome {
 
 /// Takes one complete reply off the front of the buffer, if there is one. It must fail if the reply is too large.
 pub type Decode<T> = fn(&mut BytesMut) -> Result<Option<T>, Malformed>;
+
+/// Why [`Wire::transfer`] has ended.
+pub enum Transferred {
+    Read,
+    Flushed,
+}
 
 /// A stream with a buffer for each direction.
 pub struct Wire<S> {
@@ -58,6 +66,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
         self.allowed_bytes = self.allowed_bytes.max(REPLY_LIMIT_BYTES).saturating_add(self.output.len() - before);
     }
 
+    /// Raises the limit on reading to at least `bytes`, for a source whose records are larger than its requests.
+    pub fn allow(&mut self, bytes: usize) {
+        self.allowed_bytes = self.allowed_bytes.max(bytes);
+    }
+
     /// Returns the next reply. Writing continues meanwhile: a broker may stop reading until its replies are read.
     /// Cancelling it loses nothing.
     pub async fn next<T>(&mut self, decode: Decode<T>) -> Result<T, AttemptOutcome> {
@@ -71,6 +84,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Wire<S> {
             }
             self.allowed_bytes = self.allowed_bytes.checked_sub(count).ok_or(Malformed("it does not end"))?;
         }
+    }
+
+    /// The unread input, and the output.
+    pub fn buffers(&mut self) -> (&mut BytesMut, &mut BytesMut) {
+        (&mut self.input, &mut self.output)
+    }
+
+    /// Writes until some input has come, or until all is written. It is for a consumer, whose input has no end, so the
+    /// caller must take the input or fail. Cancelling it loses nothing.
+    pub async fn transfer(&mut self, may_read: bool, until_flushed: bool) -> Result<Transferred, Failure> {
+        poll_fn(|context| {
+            match self.poll_write(context) {
+                Poll::Ready(Ok(())) if until_flushed => return Poll::Ready(Ok(Transferred::Flushed)),
+                Poll::Ready(Err(error)) if !may_read => return Poll::Ready(Err(error.into())),
+                _ if !may_read => return Poll::Pending,
+                _ => self.input.reserve(CONSUMER_READ_BYTES),
+            }
+            Poll::Ready(match ready!(pin!(self.stream.read_buf(&mut self.input)).poll(context))? {
+                0 => Err(Failure::Connection("the server closed the connection".to_owned())),
+                _ => Ok(Transferred::Read),
+            })
+        })
+        .await
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {

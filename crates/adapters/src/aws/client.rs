@@ -74,16 +74,41 @@ impl Client {
 
     /// Returns the reply, unless it is an error for the whole call.
     pub(super) async fn call(&self, service: &dyn Service, call: Call) -> Result<HttpResponse, AttemptOutcome> {
-        let mut request = build(&self.endpoint.url(&service.host_prefix()), call)?;
-        let credentials = self.credentials().await?;
-        sigv4::sign(&mut request, &credentials, &self.endpoint.region, service.name(), self.ports.clock.wall())
-            .map_err(|error| AttemptOutcome::failed(DeadLetterCode::NoPermissions, error.to_string()))?;
+        let (request, credentials) = self.signed(service, call).await?;
         let reply = self.send(request).await?;
         let Some(rejection) = service.rejection(&reply) else { return Ok(reply) };
         if rejection.is_login {
             self.discard(&credentials).await;
         }
         Err(rejection.outcome)
+    }
+
+    /// Makes a call that the service may hold for `wait`, and whose reply may be large. Returns an error's reply too.
+    pub(super) async fn download(
+        &self,
+        service: &dyn Service,
+        call: Call,
+        limit_bytes: usize,
+        wait: Duration,
+    ) -> Result<HttpResponse, AttemptOutcome> {
+        let (request, credentials) = self.signed(service, call).await?;
+        let reply = self.http.download(request.map(Full::new), limit_bytes, self.timeout + wait).await?;
+        if service.rejection(&reply).is_some_and(|rejection| rejection.is_login) {
+            self.discard(&credentials).await;
+        }
+        Ok(reply)
+    }
+
+    async fn signed(
+        &self,
+        service: &dyn Service,
+        call: Call,
+    ) -> Result<(Request<Bytes>, Arc<Credentials>), AttemptOutcome> {
+        let mut request = build(&self.endpoint.url(&service.host_prefix()), call)?;
+        let credentials = self.credentials().await?;
+        sigv4::sign(&mut request, &credentials, &self.endpoint.region, service.name(), self.ports.clock.wall())
+            .map_err(|error| AttemptOutcome::failed(DeadLetterCode::NoPermissions, error.to_string()))?;
+        Ok((request, credentials))
     }
 
     /// Gets credentials and opens a connection, but sends nothing over it.

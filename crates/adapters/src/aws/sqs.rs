@@ -13,19 +13,10 @@ use crate::aws::errors::{self, garbled};
 use crate::aws::service::{self, Call, Entry, Probe, Service, by_id, is_text};
 
 pub(super) fn open(target: &Target, endpoint: &Endpoint) -> Result<Box<dyn Service>, AttemptOutcome> {
-    let name = target.arn.resource().to_owned();
-    let account = target.arn.account().map(|account| account.to_string()).unwrap_or_default();
-    Ok(Box::new(Queue {
-        usual_url: format!("{}/{account}/{name}", endpoint.url("sqs")),
-        reported_url: OnceLock::new(),
-        is_in_aws: endpoint.is_aws(),
-        is_fifo: target.is_fifo(),
-        name,
-        account,
-    }))
+    Ok(Box::new(Queue::new(target, endpoint)))
 }
 
-struct Queue {
+pub(super) struct Queue {
     name: String,
     account: String,
     /// The form that AWS uses. It is tried first, because `GetQueueUrl` needs a permission of its own.
@@ -37,6 +28,24 @@ struct Queue {
 }
 
 impl Queue {
+    pub(super) fn new(target: &Target, endpoint: &Endpoint) -> Self {
+        let name = target.arn.resource().to_owned();
+        let account = target.arn.account().map(|account| account.to_string()).unwrap_or_default();
+        Self {
+            usual_url: format!("{}/{account}/{name}", endpoint.url("sqs")),
+            reported_url: OnceLock::new(),
+            is_in_aws: endpoint.is_aws(),
+            is_fifo: target.is_fifo(),
+            name,
+            account,
+        }
+    }
+
+    /// What names the queue in requests.
+    pub(super) fn url(&self) -> &str {
+        self.reported_url.get().unwrap_or(&self.usual_url)
+    }
+
     fn get_url(&self) -> Call {
         let input = json!({"QueueName": self.name, "QueueOwnerAWSAccountId": self.account});
         Call::json("1.0", "AmazonSQS.GetQueueUrl", &input)
@@ -68,8 +77,7 @@ impl Service for Queue {
             }
             list.push(item);
         }
-        let url = self.reported_url.get().unwrap_or(&self.usual_url);
-        Ok(Call::json("1.0", "AmazonSQS.SendMessageBatch", &json!({"QueueUrl": url, "Entries": list})))
+        Ok(Call::json("1.0", "AmazonSQS.SendMessageBatch", &json!({"QueueUrl": self.url(), "Entries": list})))
     }
 
     fn outcomes(&self, reply: &HttpResponse, count: usize) -> Option<Vec<AttemptOutcome>> {

@@ -1,4 +1,4 @@
-//! The lines of the NATS protocol that a publisher writes and reads.
+//! The lines of the NATS protocol that a publisher writes, and that every client reads.
 
 use bytes::{Buf, Bytes, BytesMut};
 use serde::Deserialize;
@@ -9,6 +9,9 @@ use crate::wire::Malformed;
 const LINE_LIMIT_BYTES: usize = 32 * 1_024;
 /// Maximum size of a reply's headers and payload. A subscriber that echoes a large event must not end the connection.
 const MESSAGE_LIMIT_BYTES: usize = 2 * 1_024 * 1_024;
+
+/// A size that is no number, or does not fit the content.
+pub const INVALID_SIZE: Malformed = Malformed("a message has an invalid size");
 
 /// What the server says about itself. The addresses of other servers are left out on purpose: they are never dialled.
 #[derive(Debug, Default, PartialEq, Eq, Deserialize)]
@@ -32,46 +35,84 @@ pub enum Reply {
     Error(String),
 }
 
+/// The line before the content of a message.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Head {
+    pub subject: String,
+    /// Empty if the message asks for no reply.
+    pub reply_to: String,
+    pub header_bytes: usize,
+    /// With the headers.
+    pub total_bytes: usize,
+}
+
+impl Head {
+    /// Reads `[H]MSG SUBJECT SID [REPLY-TO] [HEADER-BYTES] TOTAL-BYTES`. Returns `None` for any other operation.
+    pub fn parse(line: &str) -> Result<Option<Self>, Malformed> {
+        let mut words = line.split_ascii_whitespace();
+        let has_headers = match words.next() {
+            Some(operation) if operation.eq_ignore_ascii_case("MSG") => false,
+            Some(operation) if operation.eq_ignore_ascii_case("HMSG") => true,
+            _ => return Ok(None),
+        };
+        let mut size = || words.next_back().and_then(|word| word.parse::<usize>().ok()).ok_or(INVALID_SIZE);
+        let total_bytes = size()?;
+        let header_bytes = if has_headers { size()? } else { 0 };
+        let subject = words.next().filter(|_| header_bytes <= total_bytes).ok_or(INVALID_SIZE)?.to_owned();
+        Ok(Some(Self { subject, reply_to: words.nth(1).unwrap_or_default().to_owned(), header_bytes, total_bytes }))
+    }
+
+    pub fn payload_bytes(&self) -> usize {
+        self.total_bytes - self.header_bytes
+    }
+
+    /// Returns the headers and the payload from the input after the line, if they are complete.
+    pub fn content<'a>(&self, input: &'a [u8]) -> Result<Option<&'a [u8]>, Malformed> {
+        let Some(content) = input.get(..self.total_bytes.saturating_add(2)) else { return Ok(None) };
+        content.strip_suffix(b"\r\n").map(Some).ok_or(INVALID_SIZE)
+    }
+}
+
+/// Returns the first line of `input` and where the rest begins, if the line is complete.
+pub fn line(input: &[u8]) -> Result<Option<(String, usize)>, Malformed> {
+    match input.iter().take(LINE_LIMIT_BYTES).position(|byte| *byte == b'\n') {
+        Some(end) => Ok(Some((String::from_utf8_lossy(&input[..end]).trim_end().to_owned(), end + 1))),
+        None if input.len() < LINE_LIMIT_BYTES => Ok(None),
+        None => Err(Malformed("a line is longer than 32 KiB")),
+    }
+}
+
 /// Takes one reply off the front of `input`, if it is complete.
 pub fn decode(input: &mut BytesMut) -> Result<Option<Reply>, Malformed> {
-    let Some(end) = input.iter().take(LINE_LIMIT_BYTES).position(|byte| *byte == b'\n') else {
-        return if input.len() < LINE_LIMIT_BYTES { Ok(None) } else { Err(Malformed("a line is longer than 32 KiB")) };
-    };
-    let line = String::from_utf8_lossy(&input[..end]).trim_end().to_owned();
+    let Some((line, start)) = line(input)? else { return Ok(None) };
+    if let Some(head) = Head::parse(&line)? {
+        return message(input, start, head);
+    }
     let (operation, rest) = line.split_once([' ', '\t']).unwrap_or((line.as_str(), ""));
     let reply = match operation.to_ascii_uppercase().as_str() {
         "INFO" => Reply::Info(serde_json::from_str(rest).map_err(|_| Malformed("INFO is not the expected JSON"))?),
-        "MSG" => return message(input, end + 1, rest, false),
-        "HMSG" => return message(input, end + 1, rest, true),
         "PING" => Reply::Ping,
         "PONG" => Reply::Pong,
         "+OK" => Reply::Ok,
         "-ERR" => Reply::Error(rest.trim().trim_matches('\'').to_owned()),
         _ => return Err(Malformed("it is not the NATS protocol")),
     };
-    input.advance(end + 1);
+    input.advance(start);
     Ok(Some(reply))
 }
 
-/// `arguments` is `SUBJECT SID [REPLY-TO] [HEADER-BYTES] TOTAL-BYTES`, and the content begins at `start`.
-fn message(input: &mut BytesMut, start: usize, arguments: &str, has_headers: bool) -> Result<Option<Reply>, Malformed> {
-    let invalid = Malformed("a message has an invalid size");
-    let mut words = arguments.split_ascii_whitespace();
-    let mut size = || words.next_back().and_then(|word| word.parse::<usize>().ok()).ok_or(invalid);
-    let total = size()?;
-    let header_bytes = if has_headers { size()? } else { 0 };
-    let subject = words.next().ok_or(invalid)?.to_owned();
-    if total > MESSAGE_LIMIT_BYTES {
+/// The content begins at `start`.
+fn message(input: &mut BytesMut, start: usize, head: Head) -> Result<Option<Reply>, Malformed> {
+    if head.total_bytes > MESSAGE_LIMIT_BYTES {
         return Err(Malformed("a message is larger than 2 MiB"));
     }
-    let Some(end) = input.get(start + total..start + total + 2) else { return Ok(None) };
-    if header_bytes > total || end != b"\r\n" {
-        return Err(invalid);
+    if head.content(&input[start..])?.is_none() {
+        return Ok(None);
     }
     input.advance(start);
-    let mut payload = input.split_to(total).freeze();
+    let mut payload = input.split_to(head.total_bytes).freeze();
     input.advance(2);
-    Ok(Some(Reply::Message { subject, headers: payload.split_to(header_bytes), payload }))
+    Ok(Some(Reply::Message { subject: head.subject, headers: payload.split_to(head.header_bytes), payload }))
 }
 
 /// Formats a message's headers. Those with an empty value are left out.

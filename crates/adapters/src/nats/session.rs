@@ -90,6 +90,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         Ok(session)
     }
 
+    /// Returns the connection and its inbox, whose subscription has the id 1.
+    pub fn into_parts(self) -> (Wire<S>, String) {
+        (self.wire, self.inbox)
+    }
+
     /// Lists the streams that store some of these subjects. Returns `None` if the user may not ask.
     pub async fn streams(&mut self, filter: &str) -> Result<Option<Vec<String>>, AttemptOutcome> {
         let (request, reply_to) = (serde_json::json!({ "subject": filter }).to_string(), self.reply_to());

@@ -31,7 +31,8 @@ fn check_value(value: &str) -> Result<(), &'static str> {
     Err("in a subject, it must not be empty, begin with `$`, or contain `.`, `*`, `>` or white space")
 }
 
-fn is_token(text: &str) -> bool {
+/// Whether the text is one part of a subject, and no wildcard.
+pub fn is_token(text: &str) -> bool {
     let is_special = |letter: char| letter.is_whitespace() || letter.is_control() || matches!(letter, '.' | '*' | '>');
     !text.is_empty() && !text.contains(is_special)
 }

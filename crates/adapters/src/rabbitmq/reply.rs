@@ -1,4 +1,4 @@
-//! Decodes the AMQP 0-9-1 frames that a publisher receives.
+//! Splits the input into the frames of AMQP 0-9-1, and decodes those that a publisher receives.
 
 use bytes::{Buf, BytesMut};
 
@@ -10,7 +10,7 @@ use crate::wire::Malformed;
 pub const METHOD: u8 = 1;
 pub const HEADER: u8 = 2;
 pub const BODY: u8 = 3;
-const HEARTBEAT: u8 = 8;
+pub const HEARTBEAT: u8 = 8;
 /// The last byte of every frame.
 pub const FRAME_END: u8 = 0xce;
 /// The size of a frame without its payload.
@@ -18,6 +18,12 @@ pub const OVERHEAD_BYTES: usize = 8;
 /// The largest frame that is negotiated or read. It is RabbitMQ's default.
 pub const FRAME_LIMIT_BYTES: usize = 128 * 1_024;
 
+/// Reply codes of the protocol.
+pub const ACCESS_REFUSED: u16 = 403;
+pub const NOT_FOUND: u16 = 404;
+
+/// A frame whose last byte is not where its size says.
+pub const WRONG_FRAME_SIZE: Malformed = Malformed("a frame has the wrong size");
 /// A valid frame at the wrong time.
 pub const OUT_OF_ORDER: Malformed = Malformed("a frame came out of order");
 const TRUNCATED: Malformed = Malformed("a frame ends too early");
@@ -62,9 +68,17 @@ pub enum Reply {
     Ignored,
 }
 
-/// Takes one frame off the front of `input`, if it is complete. Returns it with its channel; 0 is the connection itself.
-pub fn decode(input: &mut BytesMut) -> Result<Option<(u16, Reply)>, Malformed> {
-    let mut start = Reader(&input[..]);
+/// A frame that is not decoded yet.
+pub struct Frame<'a> {
+    pub kind: u8,
+    /// 0 is the connection itself.
+    pub channel: u16,
+    pub payload: &'a [u8],
+}
+
+/// Returns the first frame of `input`, if it is complete.
+pub fn frame(input: &[u8]) -> Result<Option<Frame<'_>>, Malformed> {
+    let mut start = Reader(input);
     let Ok([kind, channel @ .., a, b, c, d]) = start.array::<7>() else { return Ok(None) };
     let size = u32::from_be_bytes([a, b, c, d]) as usize;
     if ![METHOD, HEADER, BODY, HEARTBEAT].contains(&kind) {
@@ -74,15 +88,22 @@ pub fn decode(input: &mut BytesMut) -> Result<Option<(u16, Reply)>, Malformed> {
         return Err(Malformed("a frame is larger than 128 KiB"));
     }
     let Ok(rest) = start.take(size + 1) else { return Ok(None) };
-    let mut payload = Reader(rest.strip_suffix(&[FRAME_END]).ok_or(Malformed("a frame has the wrong size"))?);
-    let reply = match (kind, u16::from_be_bytes(channel)) {
+    let payload = rest.strip_suffix(&[FRAME_END]).ok_or(WRONG_FRAME_SIZE)?;
+    Ok(Some(Frame { kind, channel: u16::from_be_bytes(channel), payload }))
+}
+
+/// Takes one frame off the front of `input`, if it is complete. Returns it with its channel.
+pub fn decode(input: &mut BytesMut) -> Result<Option<(u16, Reply)>, Malformed> {
+    let Some(Frame { kind, channel, payload }) = frame(input)? else { return Ok(None) };
+    let (size, mut payload) = (payload.len(), Reader(payload));
+    let reply = match (kind, channel) {
         (METHOD, channel) => method(channel, &mut payload)?,
         (HEADER, 1..) => Reply::Header { message_id: message_id(&mut payload)?.to_vec() },
         (BODY, 1..) | (HEARTBEAT, 0) => Reply::Ignored,
         _ => return Err(Malformed("a frame has the wrong channel")),
     };
     input.advance(size + OVERHEAD_BYTES);
-    Ok(Some((u16::from_be_bytes(channel), reply)))
+    Ok(Some((channel, reply)))
 }
 
 fn method(channel: u16, fields: &mut Reader<'_>) -> Result<Reply, Malformed> {
@@ -127,34 +148,35 @@ fn message_id<'a>(fields: &mut Reader<'a>) -> Result<&'a [u8], Malformed> {
     Ok(&[])
 }
 
-struct Reader<'a>(&'a [u8]);
+/// Reads the fields of a frame, and fails at its end.
+pub struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
+    pub fn take(&mut self, count: usize) -> Result<&'a [u8], Malformed> {
         let (taken, rest) = self.0.split_at_checked(count).ok_or(TRUNCATED)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
+    pub fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
         self.take(N)?.try_into().map_err(|_| TRUNCATED)
     }
 
-    fn u16(&mut self) -> Result<u16, Malformed> {
+    pub fn u16(&mut self) -> Result<u16, Malformed> {
         self.array().map(u16::from_be_bytes)
     }
 
-    fn short(&mut self) -> Result<&'a [u8], Malformed> {
+    pub fn short(&mut self) -> Result<&'a [u8], Malformed> {
         let [length] = self.array::<1>()?;
         self.take(usize::from(length))
     }
 
-    fn long(&mut self) -> Result<&'a [u8], Malformed> {
+    pub fn long(&mut self) -> Result<&'a [u8], Malformed> {
         let length = u32::from_be_bytes(self.array()?);
         self.take(length as usize)
     }
 
-    fn reason(&mut self) -> Result<Reason, Malformed> {
+    pub fn reason(&mut self) -> Result<Reason, Malformed> {
         Ok(Reason { code: self.u16()?, text: printable(self.short()?) })
     }
 }

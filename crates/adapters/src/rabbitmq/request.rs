@@ -1,7 +1,8 @@
-//! Encodes the AMQP 0-9-1 frames that a publisher sends.
+//! Encodes the AMQP 0-9-1 frames of the login, and those that a publisher sends.
 
 use bytes::{BufMut, BytesMut};
 
+use super::login::Tuning;
 use super::reply::{BODY, FRAME_END, HEADER, METHOD, OVERHEAD_BYTES};
 use crate::publisher::Item;
 
@@ -59,8 +60,14 @@ fn frame(output: &mut BytesMut, kind: u8, channel: u16, payload: &[u8]) {
 
 /// `connection.start-ok`, with the login.
 pub fn start_ok(output: &mut BytesMut, mechanism: &str, response: &str) {
-    // Without these, RabbitMQ does not say why it closes or blocks a connection.
-    let wanted = ["authentication_failure_close", "connection.blocked", "publisher_confirms", "basic.nack"];
+    // Without these, RabbitMQ does not say why it closes or blocks a connection, or that it ends a subscription.
+    let wanted = [
+        "authentication_failure_close",
+        "connection.blocked",
+        "publisher_confirms",
+        "basic.nack",
+        "consumer_cancel_notify",
+    ];
     let capabilities = wanted.iter().fold(Fields::default(), |table, name| table.short(name).raw(b"t\x01"));
     let client = Fields::default().text_entry("product", "Bascule").text_entry("version", env!("CARGO_PKG_VERSION"));
     let client = client.short("capabilities").raw(b"F").long(&capabilities.0);
@@ -68,12 +75,12 @@ pub fn start_ok(output: &mut BytesMut, mechanism: &str, response: &str) {
     method.write(output, METHOD, 0);
 }
 
-/// `connection.tune-ok` and `connection.open`. Heartbeats are off, because an idle connection is not used again.
-pub fn open(output: &mut BytesMut, channel_max: u16, frame_max: usize, virtual_host: &str) {
+/// `connection.tune-ok` and `connection.open`.
+pub fn open(output: &mut BytesMut, tuning: &Tuning, virtual_host: &str) {
     Fields::method(10, 31)
-        .raw(&channel_max.to_be_bytes())
-        .raw(&length(frame_max))
-        .raw(&[0, 0])
+        .raw(&tuning.channel_max.to_be_bytes())
+        .raw(&length(tuning.frame_max))
+        .raw(&tuning.heartbeat_seconds.to_be_bytes())
         .write(output, METHOD, 0);
     Fields::method(10, 40).short(virtual_host).raw(&[0, 0]).write(output, METHOD, 0);
 }

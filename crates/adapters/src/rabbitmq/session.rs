@@ -14,25 +14,18 @@ use bascule_targets::code::DeadLetterCode;
 use bascule_targets::outcome::{AttemptOutcome, EventText};
 
 use super::channel::{Channel, Phase};
-use super::reply::{self, FRAME_LIMIT_BYTES, OUT_OF_ORDER, Reason, Reply};
-use super::request;
+use super::reply::{self, ACCESS_REFUSED, NOT_FOUND, OUT_OF_ORDER, Reason, Reply};
+use super::{login, request};
 use crate::failures::{denied, refused};
 use crate::publisher::{Item, Publish};
-use crate::wire::{Malformed, Wire};
+use crate::wire::Wire;
 
-/// The smallest `frame_max` that the protocol allows.
-const FRAME_MIN_BYTES: usize = 4_096;
-/// Maximum channels of a connection. Further targets share them.
-const CHANNELS_LIMIT_COUNT: u16 = 128;
 /// How long a target rests after a blocked call. RabbitMQ may keep each call's messages, and store them later.
 const BLOCKED_QUIET_MS: u64 = 10_000;
 
 /// Reply codes of the protocol.
 const CONTENT_TOO_LARGE: u16 = 311;
-const ACCESS_REFUSED: u16 = 403;
-const NOT_FOUND: u16 = 404;
 const PRECONDITION_FAILED: u16 = 406;
-const NOT_ALLOWED: u16 = 530;
 
 /// A connection after its login.
 pub struct Session<S> {
@@ -55,24 +48,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
         virtual_host: &str,
         exchange: &str,
     ) -> Result<Self, AttemptOutcome> {
-        wire.output.extend_from_slice(request::GREETING);
+        // Heartbeats are off, because an idle connection is not used again.
+        let tuning = login::log_in(&mut wire, mechanism, response, virtual_host, 0).await?;
         let (exchange, channels) = (exchange.to_owned(), BTreeMap::new());
-        let mut session = Self { wire, exchange, frame_max: 0, last_channel: 0, channels, blocked: None };
-        let Reply::Start { mechanisms } = session.next().await?.1 else { return Err(OUT_OF_ORDER.into()) };
-        if !mechanisms.split(' ').any(|offered| offered == mechanism) {
-            let message = format!("the connection logs in with {mechanism}, but RabbitMQ offers only: {mechanisms}");
-            return Err(denied(message));
-        }
-        request::start_ok(&mut session.wire.output, mechanism, response.reveal());
-        let Reply::Tune { channel_max, frame_max } = session.next().await?.1 else { return Err(OUT_OF_ORDER.into()) };
-        session.frame_max = match frame_max {
-            0 => FRAME_LIMIT_BYTES,
-            1..FRAME_MIN_BYTES => return Err(Malformed("`frame_max` is below 4096").into()),
-            _ => frame_max.min(FRAME_LIMIT_BYTES),
-        };
-        session.last_channel = if channel_max == 0 { u16::MAX } else { channel_max }.min(CHANNELS_LIMIT_COUNT);
-        request::open(&mut session.wire.output, session.last_channel, session.frame_max, virtual_host);
-        session.expect((0, Reply::Opened)).await?;
+        let (frame_max, last_channel) = (tuning.frame_max, tuning.channel_max);
+        let mut session = Self { wire, exchange, frame_max, last_channel, channels, blocked: None };
         session.channels.entry(1).or_default().phase = Phase::Open;
         request::open_channel(&mut session.wire.output, 1);
         session.expect((1, Reply::ChannelOpened)).await?;
@@ -163,14 +143,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Session<S> {
             match reply {
                 Reply::Ignored => {}
                 Reply::Blocked(reason) => self.on_blocked(reason),
-                Reply::Closed(Reason { code, text }) => {
-                    let (code, message) = match code {
-                        ACCESS_REFUSED | NOT_ALLOWED if self.channels.is_empty() => {
-                            (DeadLetterCode::NoPermissions, format!("RabbitMQ refused the login: {text}").into())
-                        }
-                        _ => (DeadLetterCode::ConnectionFailure, said("closed the connection", &text)),
-                    };
-                    return Err(AttemptOutcome::failed(code, message));
+                Reply::Closed(Reason { text, .. }) => {
+                    let message = said("closed the connection", &text);
+                    return Err(AttemptOutcome::failed(DeadLetterCode::ConnectionFailure, message));
                 }
                 other => return Ok((number, other)),
             }
@@ -239,7 +214,8 @@ fn channel_failure(reason: &Reason) -> AttemptOutcome {
 mod tests {
     use bytes::BytesMut;
 
-    use super::reply::{BODY, HEADER, METHOD};
+    use super::login::CHANNELS_LIMIT_COUNT;
+    use super::reply::{BODY, FRAME_LIMIT_BYTES, HEADER, METHOD};
     use super::request::Fields;
     use super::*;
     use crate::publisher::tests::{Script, publish, script};
