@@ -137,6 +137,9 @@ func (c *Client) Partners() basculev1.PartnersClient {
 	return basculev1.NewPartnersClient(operations{c})
 }
 
+// Pipes returns the operations of bascule.v1.Pipes.
+func (c *Client) Pipes() basculev1.PipesClient { return basculev1.NewPipesClient(operations{c}) }
+
 // Policies returns the operations of bascule.iam.v1.Policies.
 func (c *Client) Policies() iamv1.PoliciesClient { return iamv1.NewPoliciesClient(operations{c}) }
 

@@ -54,6 +54,8 @@ const (
 	EventOriginKind_EVENT_ORIGIN_KIND_FINDING EventOriginKind = 11
 	// The redrive of a quarantined event.
 	EventOriginKind_EVENT_ORIGIN_KIND_RELEASE EventOriginKind = 12
+	// A pipe.
+	EventOriginKind_EVENT_ORIGIN_KIND_PIPE EventOriginKind = 13
 )
 
 // Enum value maps for EventOriginKind.
@@ -72,6 +74,7 @@ var (
 		10: "EVENT_ORIGIN_KIND_WEBHOOK",
 		11: "EVENT_ORIGIN_KIND_FINDING",
 		12: "EVENT_ORIGIN_KIND_RELEASE",
+		13: "EVENT_ORIGIN_KIND_PIPE",
 	}
 	EventOriginKind_value = map[string]int32{
 		"EVENT_ORIGIN_KIND_UNSPECIFIED": 0,
@@ -87,6 +90,7 @@ var (
 		"EVENT_ORIGIN_KIND_WEBHOOK":     10,
 		"EVENT_ORIGIN_KIND_FINDING":     11,
 		"EVENT_ORIGIN_KIND_RELEASE":     12,
+		"EVENT_ORIGIN_KIND_PIPE":        13,
 	}
 )
 
@@ -1803,7 +1807,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x06origin\x18\x06 \x01(\v2\x17.bascule.v1.EventOriginR\x06origin\x12\x1d\n" +
 	"\n" +
 	"rule_names\x18\a \x03(\tR\truleNames\x12\x1c\n" +
-	"\tviolation\x18\b \x01(\tR\tviolation*\x9b\x03\n" +
+	"\tviolation\x18\b \x01(\tR\tviolation*\xb7\x03\n" +
 	"\x0fEventOriginKind\x12!\n" +
 	"\x1dEVENT_ORIGIN_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15EVENT_ORIGIN_KIND_PUT\x10\x01\x12\x1e\n" +
@@ -1818,7 +1822,8 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x19EVENT_ORIGIN_KIND_WEBHOOK\x10\n" +
 	"\x12\x1d\n" +
 	"\x19EVENT_ORIGIN_KIND_FINDING\x10\v\x12\x1d\n" +
-	"\x19EVENT_ORIGIN_KIND_RELEASE\x10\f*\xfc\x02\n" +
+	"\x19EVENT_ORIGIN_KIND_RELEASE\x10\f\x12\x1a\n" +
+	"\x16EVENT_ORIGIN_KIND_PIPE\x10\r*\xfc\x02\n" +
 	"\x15DeliveryAttemptResult\x12'\n" +
 	"#DELIVERY_ATTEMPT_RESULT_UNSPECIFIED\x10\x00\x12%\n" +
 	"!DELIVERY_ATTEMPT_RESULT_DELIVERED\x10\x01\x12\"\n" +

@@ -37,6 +37,7 @@ import bascule.v1.LogGroupsGrpc;
 import bascule.v1.LogPoliciesGrpc;
 import bascule.v1.MetricsGrpc;
 import bascule.v1.PartnersGrpc;
+import bascule.v1.PipesGrpc;
 import bascule.v1.QueuesGrpc;
 import bascule.v1.RegionLinksGrpc;
 import bascule.v1.ReplaysGrpc;
@@ -203,6 +204,11 @@ public abstract sealed class Services permits Client {
     /** Returns the operations of {@code bascule.v1.Partners}. */
     public PartnersGrpc.PartnersBlockingStub partners() {
         return PartnersGrpc.newBlockingStub(operations());
+    }
+
+    /** Returns the operations of {@code bascule.v1.Pipes}. */
+    public PipesGrpc.PipesBlockingStub pipes() {
+        return PipesGrpc.newBlockingStub(operations());
     }
 
     /** Returns the operations of {@code bascule.iam.v1.Policies}. */
