@@ -69,6 +69,7 @@ ALWAYS: dict[str, Values] = {
     "Connections.name": _name("connection"),
     "ApiDestinations.name": _name("destination"),
     "LogGroups.name log_group_name": _name("log-group"),
+    "Pipes.name": _name("pipe"),
     "ServiceDestinations.name": lambda d: f"grpc/{d.name()}",
     "EventSources.name EventSources.source event_source_name": lambda d: f"aws.partner/shop/{d.name()}",
     "event_bus_name DescribeEventBus.name": _reference("bus"),
@@ -83,8 +84,10 @@ ALWAYS: dict[str, Values] = {
     "EventSources.account": lambda d: d.pools.mine.account,
     "RegionLinks.name": ["eu-west-1", "eu-west-2"],
     "event_bus_arn Analysis.resource_arn buses ReplayDestination.arn": _arn("bus"),
-    "arn target_arn": _arn(*TARGETS),
+    "arn target_arn Pipes.target": _arn(*TARGETS),
     "DeadLetterConfig.arn dead_letter_target_arn": _arn("queue"),
+    "Pipes.source": _arn("pipe-source"),
+    "Pipes.role_arn": _arn("role"),
     "connection_arn": _arn("connection"),
     "log_group_arn": _arn("log-group"),
     "delivery_source_arn": _arn("log-source"),
@@ -118,6 +121,7 @@ ALWAYS: dict[str, Values] = {
     "UpdateWebhookSource.source": ["public"],
     "detail_type": ["order", "order", "checked"],
     "event_pattern": [EVERY_EVENT, EVERY_EVENT, '{"detail":{"card":[{"exists":true}]}}'],
+    "PipeFilter.pattern": ['{"messageId":[{"exists":true}]}'],
     "SearchEvents.schedule": [""],
     "TryPattern.event_pattern": [EVERY_EVENT, '{"detail":{"card":[1]}}'],
     "content": lambda d: json.dumps(json.loads(SCHEMA) | {"title": d.text}),
@@ -174,6 +178,8 @@ SOMETIMES: dict[str, Values] = {
     "description reason resources": lambda d: d.text,
     "tags header_parameters query_string_parameters": lambda d: {"main": d.text},
     "input": lambda d: detail(d.text),
+    "Pipes.input_template": lambda d: f'{{"body":<$.body>,"note":"{d.text}"}}',
+    "enrichment": _arn("destination"),
     "input_path": ["$.detail"],
     "ordering_key client_token": lambda d: d.text,
     "ordering_key_path": ["$.detail.card"],
@@ -210,6 +216,9 @@ ON_PURPOSE: dict[str, Values] = {
     "client_token_path": ["$.detail.card"],
     "deduplication_scope": ["messageGroup"],
     "message_attributes": lambda d: {"main": {"data_type": "String", "string_value": d.text}},
+    "Pipes.connection_arn": _arn("connection"),
+    "dead_letter_queue_arn": _arn("queue"),
+    "additional_addresses": lambda d: d.pools.grpc,
     "filter_pattern": ["card"],
     "message_retention_seconds": [60],
     # Lower quotas would stop the owner too.
@@ -244,12 +253,15 @@ SELDOM = [
     # For brokers, services and signatures that have no mock here.
     "topic ServiceDestinations.key sasl_mechanism subject stream tls_first virtual_host exchange routing_key nkey tls",
     "plaintext services sqs_parameters kinesis_parameters message_group_id provider jwks thumbprints signature",
-    "sasl_extensions",
+    "sasl_extensions consumer_group starting_position consumer Pipes.queue table Pipes.maximum_retry_attempts",
     "signature_header signature_prefix signature_delimiter signature_encoding algorithm signed_text timestamp_header",
     "timestamp_prefix secret_encoding",
     # Only for FIFO queues, which have other names.
     "fifo_throughput_limit content_based_deduplication message_deduplication_id",
     "receive_request_attempt_id",
+    # A pipe refuses each of these with most targets.
+    "Pipes.event_source Pipes.detail_type event_resources event_time partition_key invocation_type",
+    "Pipes.http_parameters enrichment_http_parameters enrichment_input_template",
     # A put would store nothing.
     "attempt_id resolve",
     # Details that name no resource.

@@ -6,7 +6,7 @@ from typing import Any
 
 from client import OK, Client, Json
 from marks import CANARY
-from resources import EVERY_EVENT, HOME, REGION, TAG, VAULT, Names, allow, deny, detail, entry, policy
+from resources import EVERY_EVENT, HOME, PIPES, REGION, TAG, VAULT, Names, allow, deny, detail, entry, policy
 from scenario import CONNECTIONS, IAM_CHANGES, Scenario, read_stores, wait_until
 from servers import Node
 
@@ -33,7 +33,7 @@ class PartialScenario(Scenario):
         must = self.owner.must
         for kind, suffix in ("bus", ""), ("key", ""), ("log-group", ""), ("log-group", "-steps"), ("group", ""):
             must("TagResource", resource_arn=VAULT.arn(kind, suffix), tags=TAG)
-        for queue in VAULT.name, f"{VAULT.name}-dead":
+        for queue in VAULT.name, f"{VAULT.name}-dead", *(f"{VAULT.name}-piped{suffix}" for suffix in PIPES):
             must("TagQueue", queue_name=queue, tags=TAG)
         must("CreateQueue", name=PUBLIC)
         must("PutRule", name=PUBLIC, event_bus_name=VAULT.name, event_pattern=json.dumps({"source": [PUBLIC]}))

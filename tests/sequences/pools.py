@@ -8,7 +8,8 @@ from resources import HUB, VAULT, VAULT_ABROAD, Names
 SUFFIXES = {
     "queue": ["-dead"],
     "connection": ["-aws"],
-    "destination": ["-failing"],
+    "destination": ["-failing", "-piped"],
+    "pipe": ["-failing"],
     "log-group": ["-steps", "-missing"],
 }
 

@@ -9,7 +9,7 @@ from marks import Mark
 
 REGION = "us-east-1"
 HOME, GUEST, THIRD = "000000000000", "222222222222", "333333333333"
-SERVICES = {"Service": ["events.amazonaws.com", "scheduler.amazonaws.com"]}
+SERVICES = {"Service": ["events.amazonaws.com", "scheduler.amazonaws.com", "pipes.amazonaws.com"]}
 EVERY_EVENT = '{"source":[{"prefix":""}]}'
 # No event fits it, so that validators have something to say about each.
 SCHEMA = '{"type":"object","properties":{"card":{"enum":[1]}}}'
@@ -31,6 +31,8 @@ ARNS = {
     "log-destination": "logs:{place}:delivery-destination:{name}",
     "log-group": "logs:{place}:log-group:{name}",
     "log-source": "logs:{place}:delivery-source:{name}",
+    "pipe": "pipes:{place}:pipe/{name}",
+    "pipe-source": "sqs:{place}:{name}-piped",
     "policy": "iam::{account}:policy/{name}",
     "queue": "sqs:{place}:{name}",
     "role": "iam::{account}:role/{name}",
@@ -39,6 +41,8 @@ ARNS = {
     "user": "iam::{account}:user/{name}",
     "webhook": "events:{place}:webhook-source/{name}",
 }
+# The suffix of each pipe and of its source queue, with that of the destination to which it sends.
+PIPES = {"": "-piped", "-failing": "-failing"}
 Requests = Iterator[tuple[str, Json]]
 
 
@@ -115,6 +119,8 @@ def _stores(it: Names) -> Requests:
     yield "CreateQueue", dict(name=f"{name}-dead")
     redrive = {"dead_letter_target_arn": it.arn("queue", "-dead"), "max_receive_count": 5}
     yield "CreateQueue", dict(name=name, redrive_policy=redrive, **key)
+    for suffix in PIPES:
+        yield "CreateQueue", dict(name=f"{name}-piped{suffix}", **key)
     yield "PutQueuePolicy", dict(queue_name=name, policy=admit_rules("sqs:SendMessage", it.account))
     for group in name, f"{name}-steps":
         yield "CreateLogGroup", dict(name=group, **key)
@@ -132,7 +138,7 @@ def _destinations(it: Names, mark: Mark, https: str, grpc: str) -> Requests:
     aws = {"account_id": it.aws_account, "region": REGION, "endpoint": f"https://{https}", "access_key": key}
     rules = admit_rules("bascule:UseConnection", it.account)
     yield "CreateConnection", dict(name=f"{name}-aws", authorization={"aws": aws}, policy=rules)
-    for suffix, path in ("", "accept"), ("-failing", "refuse"):
+    for suffix, path in ("", "accept"), ("-failing", "refuse"), ("-piped", "accept"):
         endpoint = {"invocation_endpoint": f"https://{https}/{path}", "http_method": "HTTP_METHOD_POST"}
         yield "CreateApiDestination", dict(name=name + suffix, connection_arn=it.arn("connection"), **endpoint)
     yield "CreateServiceDestination", dict(name=f"grpc/{name}", connection_arn=it.arn("connection"), addresses=[grpc])
@@ -156,6 +162,18 @@ def create_rules(it: Names) -> Requests:
     for rule, targets in rules.items():
         yield "PutRule", dict(name=rule, event_bus_name=it.name, event_pattern=EVERY_EVENT)
         yield "PutTargets", dict(rule=rule, event_bus_name=it.name, targets=targets)
+
+
+def create_pipes(it: Names, mark: Mark) -> Requests:
+    """Nothing but the scenario sends to the sources, so no random pipe to a bus or a queue can form a loop."""
+    for suffix, destination in PIPES.items():
+        ends = {"source": it.arn("pipe-source", suffix), "target": it.arn("destination", destination)}
+        yield "CreatePipe", dict(name=it.name + suffix, role_arn=it.arn("role"), **ends)
+        yield "SendMessage", piped_message(it, mark.text("piped"), suffix)
+
+
+def piped_message(it: Names, text: str, suffix: str = "") -> Json:
+    return {"queue_name": it.arn("pipe-source", suffix), "entries": [{"body": detail(text)}]}
 
 
 def _attachments(it: Names, mark: Mark) -> Requests:

@@ -21,11 +21,13 @@ from resources import (
     admit_rules,
     allow,
     create_all,
+    create_pipes,
     create_rules,
     deny,
     detail,
     entry,
     event,
+    piped_message,
     policy,
     trust,
 )
@@ -82,6 +84,8 @@ class Scenario:
         self.owners_receiver, self.receiver = Receiver(node), Receiver(node)
         self.administrators = {HOME: self.owner} | {it: create_account(self.owner, it) for it in (GUEST, THIRD)}
         self.caller = node.user(self.administrators[account], "caller", self.rights)
+        # The releases with known faults have none.
+        self.has_pipes = self.owner.call("ListPipes").outcome != "UNIMPLEMENTED"
         self.own_sets: list[Names] = []
         mine, spare = _own_names(account, 0)
         self.pools = Pools(mine, spare, self.receiver.https, self.receiver.grpc, datetime.now(UTC).isoformat())
@@ -107,6 +111,12 @@ class Scenario:
         wait_until("the error of a dead letter quotes a canary", is_quoted)
         reply = self.node.send_webhook(HOME, VAULT.name, CANARY.text("signing"), detail(CANARY.text("webhook")))
         wait_until(f"a webhook arrives, after {reply!r}", lambda: "webhook" in CANARY.find(b"".join(owners)))
+        if self.has_pipes:
+            wait_until("a pipe delivers a canary", lambda: "piped" in CANARY.find(b"".join(owners)))
+            failing = {"name": f"{VAULT.name}-failing"}
+            wait_until("a record fails", lambda: self.owner.must("GetPipeStatus", **failing).get("failing_records"))
+            # Its target has quoted a canary. A change of the pipe would clear the errors, so the caller looks now.
+            self.caller.call("GetPipeStatus", **failing)
 
     def _identities(self, it: Names, rights: str) -> None:
         must = self.administrators[it.account].must
@@ -120,6 +130,8 @@ class Scenario:
     def _create_protected(self, bus_has_key: bool) -> None:
         must, third = self.owner.must, self.administrators[THIRD]
         for operation, request in create_all(VAULT, CANARY, self.owners_receiver.https, self.owners_receiver.grpc):
+            must(operation, **request)
+        for operation, request in create_pipes(VAULT, CANARY) if self.has_pipes else ():
             must(operation, **request)
         third.must("CreateQueue", name=VAULT.name)
         third.must("PutQueuePolicy", queue_name=VAULT.name, policy=admit_rules("sqs:SendMessage", HOME))
@@ -148,6 +160,8 @@ class Scenario:
         issuer = f"{self.receiver.https}/{mine.name}"
         self.administrators[mine.account].call("CreateOidcProvider", name=issuer, client_ids=["unused"])
         for operation, request in create_all(mine, FOREIGN, self.receiver.https, self.receiver.grpc):
+            call(operation, **request)
+        for operation, request in create_pipes(mine, FOREIGN) if self.has_pipes else ():
             call(operation, **request)
         self.restore_rules()
         source = f"aws.partner/shop/{mine.name}"
@@ -181,6 +195,8 @@ class Scenario:
         canaries = [entry(VAULT.name, CANARY.text("event"), kind) for kind in ("checked", "order")]
         self.pools.protected_events += _event_ids(self.put_canaries(canaries))
         text = FOREIGN.text(len(self.caller.calls))
+        self.owner.call("SendMessage", **piped_message(VAULT, CANARY.text("piped")))
+        self.caller.call("SendMessage", **piped_message(self.pools.mine, text))
         entries = [entry(it.arn("bus"), text) for it in (HUB, self.pools.spare, self.pools.mine)]
         self.pools.own_events += _event_ids(self.caller.call("PutEvents", entries=entries).reply)[-1:]
 
