@@ -11,4 +11,5 @@ mod failures;
 mod login;
 mod managing;
 mod pages;
+mod pipes;
 mod samples;

@@ -15,6 +15,7 @@ mod events;
 mod form;
 mod pattern_trial;
 mod peek;
+mod pipes;
 pub(crate) mod prerequisites;
 mod put_event;
 mod queues;
@@ -127,6 +128,8 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "put-schedule" => Box::pin(schedules::put(visit, dry_run)),
         "enable-schedule" => Box::pin(schedules::switch(visit, ScheduleState::Enabled, dry_run)),
         "disable-schedule" => Box::pin(schedules::switch(visit, ScheduleState::Disabled, dry_run)),
+        "start-pipe" => Box::pin(pipes::start(visit, dry_run)),
+        "stop-pipe" => Box::pin(pipes::stop(visit, dry_run)),
         "put-destination" => Box::pin(destinations::put(visit, dry_run)),
         "create-connection" => Box::pin(destinations::create_connection(visit, dry_run)),
         "put-webhook" => Box::pin(webhooks::put(visit, dry_run)),
@@ -138,6 +141,7 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "update-quotas" => Box::pin(quotas::update(visit, dry_run)),
         "delete-queue" => Box::pin(deletions::delete(visit, "queue", dry_run)),
         "delete-schedule" => Box::pin(deletions::delete(visit, "schedule", dry_run)),
+        "delete-pipe" => Box::pin(deletions::delete(visit, "pipe", dry_run)),
         "delete-destination" => Box::pin(deletions::delete(visit, "destination", dry_run)),
         "delete-webhook" => Box::pin(deletions::delete(visit, "webhook", dry_run)),
         "delete-validator" => Box::pin(deletions::delete(visit, "validator", dry_run)),

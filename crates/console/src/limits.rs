@@ -10,7 +10,7 @@ pub(crate) const DETAILED_PAGE_ROWS: u32 = 20;
 pub(crate) const ATTEMPTS_LIMIT_EVENTS: usize = 10;
 /// Calls for the dead letters that one page groups. Each returns up to 100.
 pub(crate) const DEAD_LETTERS_LIMIT_CALLS: usize = 10;
-/// How long an action goes on with an operation that takes several calls.
+/// How long an action goes on with an operation that takes several calls, and the overview with checking pipes.
 pub(crate) const ACTION_LIMIT_MS: u64 = 20_000;
 /// Forms of one session that can still be confirmed.
 pub(crate) const OPEN_FORMS_LIMIT_COUNT: usize = 256;
@@ -32,7 +32,7 @@ pub(crate) const LOGOUT_SEARCH_LIMIT_PAGES: usize = 32;
 pub(crate) const COUNTING_LIMIT_CALLS: usize = 20;
 /// How long a delivery may wait before the overview calls it stuck.
 pub(crate) const WAITING_LIMIT_SECONDS: u64 = 15;
-/// Alarms or validators that the overview names.
+/// Alarms, pipes or validators that the overview names.
 pub(crate) const TROUBLE_LIMIT_ROWS: usize = 10;
 /// Characters of a message that a peek shows.
 pub(crate) const MESSAGE_LIMIT_CHARS: usize = 16_384;

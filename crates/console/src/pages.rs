@@ -21,6 +21,7 @@ mod lists;
 mod metrics;
 mod next_steps;
 mod overview;
+mod pipes;
 mod queues;
 mod quotas;
 mod region_links;
@@ -54,6 +55,8 @@ pub(crate) fn page<'a>(visit: &'a Visit<'a>) -> PortFuture<'a, Result<Page, Refu
         "/schedules" => Box::pin(schedules::list(visit)),
         "/schedule" => Box::pin(schedules::one(visit)),
         "/failed-runs" => Box::pin(held_events::failed_runs(visit)),
+        "/pipes" => Box::pin(pipes::list(visit)),
+        "/pipe" => Box::pin(pipes::one(visit)),
         "/destinations" => Box::pin(destinations::list(visit)),
         "/destination" => Box::pin(destinations::one(visit)),
         "/webhooks" => Box::pin(webhooks::list(visit)),

@@ -61,7 +61,7 @@ impl<'a> Visit<'a> {
         }
     }
 
-    /// Whether an action that takes several calls may make another.
+    /// Whether an action or a check that takes several calls may make another.
     pub(crate) fn has_time_left(&self) -> bool {
         self.console.clock.boot().since(self.began) < ACTION_LIMIT_MS
     }

@@ -21,10 +21,11 @@ const PYTHON: &str = "BASCULE_BROWSER_PYTHON";
 const ROWS: usize = 10_000;
 const SHOP_PAGES: [&str; 3] = ["/bus?bus=shop", "/events?bus=shop", "/dead-letters?bus=shop"];
 /// Links do not lead here without the right to list, or without rows.
-const MANAGED_PAGES: [&str; 7] = [
+const MANAGED_PAGES: [&str; 8] = [
     "/queue?name=jobs",
     "/schedule?group=default&name=later",
     "/failed-runs?group=default",
+    "/pipe?name=forbidden",
     "/destination?name=hook",
     "/webhook?name=pushes",
     "/validator?name=nothing",

@@ -29,7 +29,7 @@ const fn expected(failure: Failure) -> (&'static str, &'static [&'static str]) {
     }
 }
 
-async fn await_text(browser: &Browser, url: &str, text: &str) -> Outcome<Page> {
+pub async fn await_text(browser: &Browser, url: &str, text: &str) -> Outcome<Page> {
     let probe = async || Ok(Some(browser.get(url).await?).filter(|page| page.text().contains(text)));
     match wait::until_every(LONG_PAUSE, text, WAIT_TIMEOUT, probe).await {
         Ok(page) => Ok(page),

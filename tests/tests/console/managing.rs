@@ -183,7 +183,7 @@ async fn the_overview_is_green_only_if_it_checked_all_and_found_nothing() -> Out
     let page = few.get("/").await?;
     page.ensure_shows("alarms: you lack the right")?;
     ensure!(!page.text().contains("No problem"), "{}", page.text());
-    for list in ["queues", "schedules", "destinations", "webhooks", "validators", "quarantine", "quotas"] {
+    for list in ["queues", "schedules", "pipes", "destinations", "webhooks", "validators", "quarantine", "quotas"] {
         few.get(&format!("/{list}")).await?.ensure_shows("Not allowed")?;
     }
 

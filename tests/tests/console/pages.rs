@@ -95,6 +95,8 @@ async fn a_bad_query_gets_a_page_that_names_the_cause() -> Outcome {
         ("/do/drain-node?node=-1", "not a number"),
         ("/queue?name=missing", "missing"),
         ("/queues?page=x", "token"),
+        ("/pipe?name=missing", "missing"),
+        ("/pipes?page=x", "token"),
         ("/schedule?name=missing", "missing"),
         ("/failed-runs?group=%3Cimg%3E", "img"),
         ("/do/delete-bus?name=default", "no such page"),

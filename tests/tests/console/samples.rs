@@ -2,11 +2,11 @@
 
 use bascule_api::v1::connection_authorization::Method;
 use bascule_api::v1::{
-    ComparisonOperator, CreateAlarmRequest, CreateEncryptionKeyRequest, CreateEventBusRequest, CreateRegistryRequest,
-    CreateScheduleRequest, CreateSchemaRequest, CreateServiceDestinationRequest, CreateValidatorRequest,
-    CreateWebhookSourceRequest, DisableEncryptionKeyRequest, NoAuthorization, PutEventsRequestEntry, PutRuleRequest,
-    ScheduleTarget, SchemaType, SendMessageEntry, SendMessageRequest, Target, TreatMissingData, ValidationMode,
-    WebhookPreset,
+    ComparisonOperator, CreateAlarmRequest, CreateEncryptionKeyRequest, CreateEventBusRequest, CreatePipeRequest,
+    CreateRegistryRequest, CreateScheduleRequest, CreateSchemaRequest, CreateServiceDestinationRequest,
+    CreateValidatorRequest, CreateWebhookSourceRequest, DisableEncryptionKeyRequest, NoAuthorization, PipeFilter,
+    PipeFilterCriteria, PutEventsRequestEntry, PutRuleRequest, ScheduleTarget, SchemaType, SendMessageEntry,
+    SendMessageRequest, Target, TreatMissingData, ValidationMode, WebhookPreset,
 };
 use bascule_tests::Outcome;
 use bascule_tests::browser::{Browser, Page};
@@ -151,6 +151,23 @@ pub async fn validator(client: &Client, name: &str, source: &str) -> Outcome {
     Ok(())
 }
 
+/// A pipe between two queues, with a role of its own that has `rights`.
+pub async fn pipe(client: &Client, name: &str, (from, to): (&str, &str), rights: &str) -> Outcome {
+    let trusted = trust(r#"{"Service":"pipes.amazonaws.com"}"#);
+    let pattern = json!({"body": {"note": [MARKUP]}}).to_string();
+    let pipe = CreatePipeRequest {
+        name: name.to_owned(),
+        description: MARKUP.to_owned(),
+        role_arn: client.role(&format!("pipe-{name}"), &trusted, rights).await?,
+        source: arn("sqs", from),
+        target: arn("sqs", to),
+        filter_criteria: Some(PipeFilterCriteria { filters: vec![PipeFilter { pattern }] }),
+        ..Default::default()
+    };
+    client.session().pipes().create_pipe(pipe).await?;
+    Ok(())
+}
+
 /// Nothing sends to it.
 pub async fn broker(client: &Client, name: &str) -> Outcome {
     let broker = CreateServiceDestinationRequest {
@@ -175,6 +192,7 @@ pub async fn create_managed(client: &Client) -> Outcome<String> {
     schedule(client, "later", 2199, ("jobs", "runs")).await?;
     schedule(client, "failed", 2020, ("missing", "runs")).await?;
     schedule(client, "stuck", 2020, ("jobs", "powerless")).await?;
+    pipe(client, "forbidden", ("jobs", "denied"), "").await?;
     client.destination("hook", "https://127.0.0.1:1/orders/a-rather-long-path/with-several-parts", signing()).await?;
     client.connection("open", Method::None(NoAuthorization {})).await?;
     broker(client, "orders").await?;
@@ -200,10 +218,11 @@ pub async fn create_managed(client: &Client) -> Outcome<String> {
 pub async fn await_trouble(browser: &Browser) -> Outcome<Page> {
     let shows = async || {
         let page = browser.get("/").await?;
-        Ok(["few-events is firing", "about 1 run of schedules"]
+        Ok(["few-events is firing", "about 1 run of schedules", "forbidden is blocked"]
             .iter()
             .all(|it| page.text().contains(it))
             .then_some(page))
     };
-    wait::until_every(wait::LONG_PAUSE, "the overview shows the alarm and the run", WAIT_TIMEOUT * 2, shows).await
+    wait::until_every(wait::LONG_PAUSE, "the overview shows the alarm, the run and the pipe", WAIT_TIMEOUT * 2, shows)
+        .await
 }

@@ -1,8 +1,8 @@
-//! Deletes queues, schedules, destinations, webhook sources and validators.
+//! Deletes queues, schedules, pipes, destinations, webhook sources and validators.
 
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
-    DeleteApiDestinationRequest, DeleteQueueRequest, DeleteScheduleRequest, DeleteValidatorRequest,
+    DeleteApiDestinationRequest, DeletePipeRequest, DeleteQueueRequest, DeleteScheduleRequest, DeleteValidatorRequest,
     DeleteWebhookSourceRequest,
 };
 
@@ -23,6 +23,10 @@ pub(super) async fn delete(visit: &Visit<'_>, kind: &str, validate_only: bool) -
         "schedule" => {
             let request = DeleteScheduleRequest { name, group_name: group.clone(), request_id, validate_only };
             ("Runs that have begun are still delivered.", visit.call(request).await.map(|_| Vec::new()))
+        }
+        "pipe" => {
+            let request = DeletePipeRequest { name, request_id, validate_only };
+            ("Its unconfirmed records stay in the source.", visit.call(request).await.map(|_| Vec::new()))
         }
         "destination" => {
             let request = DeleteApiDestinationRequest { name, request_id, validate_only };

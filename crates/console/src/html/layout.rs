@@ -13,13 +13,14 @@ use crate::visit::Visit;
 pub(crate) const FORM_TOKEN: &str = "form_token";
 
 /// Each entry has its label, its path, and the paths of the pages below it.
-const MENU: [(&str, &str, &[&str]); 16] = [
+const MENU: [(&str, &str, &[&str]); 17] = [
     ("Overview", "/", &[]),
     ("Buses and rules", "/buses", &["/bus", "/rule", "/target"]),
     ("Events", "/events", &["/event"]),
     ("Dead letters", "/dead-letters", &[]),
     ("Queues", "/queues", &["/queue"]),
     ("Schedules", "/schedules", &["/schedule", "/failed-runs"]),
+    ("Pipes", "/pipes", &["/pipe"]),
     ("Destinations", "/destinations", &["/destination"]),
     ("Webhook sources", "/webhooks", &["/webhook"]),
     ("Archives", "/archives", &[]),
