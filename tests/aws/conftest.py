@@ -9,7 +9,7 @@ import pytest
 from harness import coverage, parts
 from harness.daemon import Daemon, isolate
 
-pytest_plugins = ["harness.routing"]
+pytest_plugins = ["harness.pipes", "harness.routing"]
 
 PAGE = Path(__file__).parents[2] / "docs/reference/compatibility.md"
 

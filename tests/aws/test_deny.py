@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 
 from harness import policy, reference
 from harness.daemon import Daemon
+from harness.pipes import TRUST as PIPES_TRUST
 
 IAM = "arn:aws:iam::000000000000"
 EVERYTHING = {"Action": "*", "Resource": "*"}
@@ -33,7 +34,7 @@ def arn(service, resource):
 
 
 BUS, QUEUE, GROUP = arn("events", "event-bus/it"), arn("sqs", "it"), arn("logs", "log-group:it")
-DESTINATION = arn("events", "api-destination/it")
+DESTINATION, PIPE = arn("events", "api-destination/it"), arn("pipes", "pipe/it")
 # Optional members without which a request would not name its resource, or give it a tag.
 NAMING = {"EventBusName", "Name", "UserName", "RegistryName", "logGroupName", "policyName", "policyDocument"}
 NAMING |= {"GroupName", "Tags", "tags"}
@@ -54,7 +55,7 @@ def values(operation):
         "Name": "aws.partner/it/it" if "EventSource" in name else "it",
         "SourceArn": QUEUE if service == "sqs" else BUS,
         "ResourceArn": tagged.get(service),
-        "resourceArn": BUS if name == "PutDeliverySource" else GROUP,
+        "resourceArn": PIPE if service == "pipes" else BUS if name == "PutDeliverySource" else GROUP,
         "AssumeRolePolicyDocument": TRUST,
         "RoleArn": f"{IAM}:role/it",
         "OpenIDConnectProviderArn": f"{IAM}:oidc-provider/it",
@@ -76,6 +77,7 @@ def values(operation):
         "events:PutPartnerEvents": {"Entries": [event]},
         "events:PutRule": {"EventPattern": common["EventPattern"]},
         "events:StartReplay": {"EventSourceArn": arn("events", "archive/it")},
+        "pipes:CreatePipe": {"Source": QUEUE, "Target": BUS, "DesiredState": "STOPPED"},
         "schemas:ExportSchema": {"Type": "JSONSchemaDraft4"},
         "schemas:CreateSchema": {"Type": "JSONSchemaDraft4", "Content": "{}"},
         "logs:PutDeliveryDestination": {"deliveryDestinationConfiguration": {"destinationResourceArn": GROUP}},
@@ -146,6 +148,8 @@ def admin(tmp_path_factory):
             admin.call(f"iam:Put{kind}Policy")
             admin.call(f"iam:Attach{kind}Policy")
         admin.call("sqs:CreateQueue", Attributes={"KmsMasterKeyId": "it"})
+        admin.call("iam:CreateRole", RoleName="pipe", AssumeRolePolicyDocument=PIPES_TRUST)
+        admin.call("pipes:CreatePipe", RoleArn=f"{IAM}:role/pipe")
         admin.ids["id"] = admin.call("logs:CreateDelivery")["delivery"]["id"]
         admin.ids["DiscovererId"] = admin.call("schemas:CreateDiscoverer")["DiscovererId"]
         yield admin

@@ -11,6 +11,7 @@ import pytest
 
 from harness import eventually, policy, refused
 from harness.daemon import ANY_PORT, ISOLATION, Daemon
+from harness.pipes import TRUST as PIPES_TRUST
 
 RESET, RECORDED = "/_bascule/reset", "/_bascule/recorded"
 MADE_UP = {"AccessKeyId": "test", "SecretAccessKey": "test"}
@@ -192,6 +193,16 @@ def create_everything(emulator, keys):
     scheduler.create_schedule_group(Name="shop")
     for group in ("default", "shop"):
         scheduler.create_schedule(Name="s", GroupName=group, Target=target, FlexibleTimeWindow={"Mode": "OFF"}, **times)
+    login = {"BasicAuthParameters": {"Username": "u", "Password": "p"}}
+    broker = events.create_connection(Name="broker", AuthorizationType="BASIC", AuthParameters=login)["ConnectionArn"]
+    emulator.client("pipes", keys).create_pipe(
+        Name="orders",
+        DesiredState="STOPPED",
+        Source="amqp://127.0.0.1:5671",
+        SourceParameters={"RabbitMQBrokerParameters": {"QueueName": "q", "Credentials": {"BasicAuth": broker}}},
+        Target=queue,
+        RoleArn=iam.create_role(RoleName="pipe", AssumeRolePolicyDocument=PIPES_TRUST)["Role"]["Arn"],
+    )
     iam.create_user(UserName="alice")
     iam.create_access_key(UserName="alice")
     iam.create_open_id_connect_provider(Url=emulator.endpoint, ClientIDList=["bascule"])

@@ -110,6 +110,23 @@ def test_made_up_roles_deliver(daemon, emulator, account):
         daemon.client("events").put_rule(Name=unique(), EventPattern=EVERYTHING, **role)
 
 
+@pytest.mark.parametrize("key", ["test", "111122223333"])
+@pytest.mark.parametrize("account", ["000000000000", "123456789012"])
+def test_a_pipe_works_with_a_made_up_role(emulator, key, account):
+    pipes, sqs = (client(emulator, service, aws_access_key_id=key) for service in ("pipes", "sqs"))
+    first, second, third, role = Inbox(sqs), Inbox(sqs), Inbox(sqs), f"arn:aws:iam::{account}:role/made-up"
+    function, body = "arn:aws:lambda:us-east-1:123456789012:function:f", {"InputTemplate": "<$.body>"}
+    pipes.create_pipe(Name="on", RoleArn=role, Source=first.arn, Target=second.arn, TargetParameters=body)
+    pipes.create_pipe(Name="call", RoleArn=role, Source=second.arn, Target=function)
+    sqs.send_message(QueueUrl=first.url, MessageBody="hello")
+    [call] = eventually(lambda: unsigned(emulator, "recorded")["Deliveries"])
+    assert [record["body"] for record in json.loads(call["Body"])] == ["hello"]
+
+    pipes.create_pipe(Name="ask", RoleArn=role, Source=third.arn, Enrichment=function, Target=first.arn)
+    sqs.send_message(QueueUrl=third.url, MessageBody="hello")
+    eventually(lambda: "only records calls" in pipes.describe_pipe(Name="ask").get("StateReason", ""))
+
+
 def test_a_role_that_exists_needs_its_rights_and_a_made_up_policy_gives_them(iam, emulator):
     own, events, inbox = client(emulator, "iam"), client(emulator, "events"), Inbox(client(emulator, "sqs"))
     role = own.create_role(RoleName="r", AssumeRolePolicyDocument=TRUST)["Role"]["Arn"]

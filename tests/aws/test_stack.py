@@ -127,4 +127,5 @@ def test_terraform(daemon, events, sqs, iam, tmp_path, receiver):
     lists += [logs.describe_log_groups, logs.describe_resource_policies, logs.describe_deliveries]
     lists += [logs.describe_delivery_sources, logs.describe_delivery_destinations]
     lists += [scheduler.list_schedules, scheduler.list_schedule_groups, iam.list_roles, iam.list_policies]
+    lists += [daemon.client("pipes").list_pipes]
     assert [listed for listed in (str(call()) for call in lists) if name in listed] == []

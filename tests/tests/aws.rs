@@ -22,8 +22,8 @@ macro_rules! parts {
 }
 
 parts!(
-    audit, auth, causes, console, cloudtrail, deny, emulator, entrances, events, iam, import, kms, logs, scheduler,
-    schemas, sqs, sts, webhooks, others
+    audit, auth, causes, console, cloudtrail, deny, emulator, entrances, events, iam, import, kms, logs, pipes,
+    scheduler, schemas, sqs, sts, webhooks, others
 );
 
 /// The part that ends last also checks that `docs/reference/compatibility.md` is current: see `tests/aws/harness/parts.py`.

@@ -14,7 +14,8 @@ pub(crate) fn describe(audit: &CallAudit, request: &Request, addressed: Option<&
     let name = match request.header("x-amz-target") {
         _ if request.is_cloudevents() => "PutEvents".into(),
         _ if request.is_rest() => {
-            let route = crate::schemas::route(request).or_else(|| crate::scheduler::route(request));
+            let services = [crate::schemas::route, crate::scheduler::route, crate::pipes::route];
+            let route = services.into_iter().find_map(|route| route(request));
             route.map_or("", |route| route.operation).into()
         }
         Some(target) => target.rsplit('.').next().unwrap_or_default().into(),

@@ -40,6 +40,7 @@ enum AwsService {
     Iam,
     Kms,
     Logs,
+    Pipes,
     Scheduler,
     Schemas,
     Sqs,
@@ -47,12 +48,13 @@ enum AwsService {
 }
 
 impl AwsService {
-    const ALL: [Self; 9] = [
+    const ALL: [Self; 10] = [
         Self::CloudTrail,
         Self::Events,
         Self::Iam,
         Self::Kms,
         Self::Logs,
+        Self::Pipes,
         Self::Scheduler,
         Self::Schemas,
         Self::Sqs,
@@ -67,6 +69,7 @@ impl AwsService {
             Self::Iam => "iam",
             Self::Kms => "kms",
             Self::Logs => "logs",
+            Self::Pipes => "pipes",
             Self::Scheduler => "scheduler",
             Self::Schemas => "schemas",
             Self::Sqs => "sqs",
@@ -76,9 +79,13 @@ impl AwsService {
 
     const fn namespace(self) -> &'static str {
         match self {
-            Self::CloudTrail | Self::Events | Self::Kms | Self::Logs | Self::Scheduler | Self::Schemas => {
-                FAULT_NAMESPACE
-            }
+            Self::CloudTrail
+            | Self::Events
+            | Self::Kms
+            | Self::Logs
+            | Self::Pipes
+            | Self::Scheduler
+            | Self::Schemas => FAULT_NAMESPACE,
             Self::Iam => "https://iam.amazonaws.com/doc/2010-05-08/",
             Self::Sqs => "http://queue.amazonaws.com/doc/2012-11-05/",
             Self::Sts => sts::NAMESPACE,
@@ -89,6 +96,9 @@ impl AwsService {
     fn addressed(request: &Request) -> Option<Self> {
         if request.is_cloudevents() || request.target("AWSEvents").is_some() {
             return Some(Self::Events);
+        }
+        if request.is_rest() && crate::pipes::is_addressed(request) {
+            return Some(Self::Pipes);
         }
         if request.is_rest() {
             return Some(if crate::scheduler::is_addressed(request) { Self::Scheduler } else { Self::Schemas });
@@ -114,8 +124,8 @@ impl AwsService {
         }
         known.ok_or_else(|| {
             let message = format!(
-                "The service '{}' is not supported. This endpoint serves cloudtrail, events, iam, kms, logs, scheduler, \
-                 schemas, sqs and sts.",
+                "The service '{}' is not supported. This endpoint serves cloudtrail, events, iam, kms, logs, pipes, \
+                 scheduler, schemas, sqs and sts.",
                 excerpt(name)
             );
             AwsError::new(400, "UnknownOperationException", message).with_query_code("InvalidAction")
@@ -130,6 +140,7 @@ async fn route(service: AwsService, context: &Context, request: &Request) -> Res
         AwsService::Iam => Box::pin(crate::iam::handle(context, request)).await,
         AwsService::Kms => Box::pin(crate::kms::handle(context, request)).await,
         AwsService::Logs => Box::pin(crate::logs::handle(context, request)).await,
+        AwsService::Pipes => Box::pin(crate::pipes::handle(context, request)).await,
         AwsService::Scheduler => Box::pin(crate::scheduler::handle(context, request)).await,
         AwsService::Schemas => Box::pin(crate::schemas::handle(context, request)).await,
         AwsService::Sqs => Box::pin(crate::sqs::handle(context, request)).await,

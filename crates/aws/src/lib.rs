@@ -20,6 +20,7 @@ mod kms;
 mod limits;
 mod logs;
 mod memory;
+mod pipes;
 mod query;
 mod replay;
 mod rest;

@@ -39,3 +39,7 @@ pub(crate) const EXCERPT_LIMIT_CHARS: usize = 300;
 pub(crate) const CLOUDEVENTS_BATCH_LIMIT_EVENTS: usize = 100;
 /// Most attributes of one CloudEvent.
 pub(crate) const CLOUDEVENT_LIMIT_ATTRIBUTES: usize = 64;
+/// Length of a pipe's `StateReason`, as in AWS. A longer problem is cut.
+pub(crate) const STATE_REASON_LIMIT_CHARS: usize = 512;
+/// Pages that one `ListPipes` reads to find pipes that match its filters. It then returns a short page with a token.
+pub(crate) const PIPES_LISTING_LIMIT_PAGES: usize = 20;

@@ -286,7 +286,12 @@ impl Params {
 
     /// Takes a structure or a JSON map; an absent one is empty.
     pub fn structure(&mut self, name: &str) -> Result<Self, Refusal> {
-        self.take(name).map_or_else(|| Ok(Self::default()), |value| as_structure(name, value))
+        Ok(self.optional_structure(name)?.unwrap_or_default())
+    }
+
+    /// Takes a structure whose absence means something else than an empty one.
+    pub fn optional_structure(&mut self, name: &str) -> Result<Option<Self>, Refusal> {
+        self.take(name).map(|value| as_structure(name, value)).transpose()
     }
 
     /// Takes a map that is sent as a list of entries with the members `key` and `value`.

@@ -2,6 +2,7 @@
 //! body.
 
 use http::{HeaderValue, StatusCode};
+use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use bascule_api::status::Refusal;
@@ -55,6 +56,25 @@ impl Route {
         *response.status_mut() = StatusCode::from_u16(self.status).unwrap_or(StatusCode::OK);
         response
     }
+}
+
+/// Whether the request is for the tags of a resource of this service. All services have the same path, so the ARN decides.
+pub(crate) fn is_for_tags_of(request: &Request, service: &str) -> bool {
+    let is_own = |arn: &str| arn.replace("%3A", ":").replace("%3a", ":").split(':').nth(2) == Some(service);
+    request.path.strip_prefix("/tags/").is_some_and(is_own)
+}
+
+/// Removes an object's members that are null or empty text.
+pub(crate) fn compact(mut object: Value) -> Value {
+    if let Some(members) = object.as_object_mut() {
+        members.retain(|_, value| !value.is_null() && value.as_str() != Some(""));
+    }
+    object
+}
+
+/// A time as the seconds since 1970, to the millisecond.
+pub(crate) fn seconds(time: Option<Timestamp>) -> Option<f64> {
+    time.map(|time| time.seconds as f64 + f64::from(time.nanos / 1_000_000) / 1e3)
 }
 
 /// The body and headers of an error.

@@ -17,7 +17,7 @@ use bascule_model::id;
 
 use crate::errors::AwsError;
 use crate::query::{Params, excerpt};
-use crate::rest::Route;
+use crate::rest::{self, Route};
 use crate::service::{Context, Request, Response};
 
 const SCHEDULE: &str = "/schedules/{Name}";
@@ -41,10 +41,9 @@ const ROUTES: &[Route] = &[
 
 type Output = Result<Value, Refusal>;
 
-/// Whether a REST request is for this service. The schema registry has the same path for tags, so the ARN decides.
+/// Whether a REST request is for this service.
 pub(crate) fn is_addressed(request: &Request) -> bool {
-    let is_own_arn = |arn: &str| arn.replace("%3A", ":").replace("%3a", ":").split(':').nth(2) == Some("scheduler");
-    request.path.strip_prefix("/tags/").map_or_else(|| request.path.starts_with("/schedule"), is_own_arn)
+    request.path.starts_with("/schedule") || rest::is_for_tags_of(request, "scheduler")
 }
 
 pub(crate) fn route(request: &Request) -> Option<&'static Route> {
@@ -89,7 +88,7 @@ async fn run_for_schedules(operation: &str, context: &Context, mut params: Param
             v1::ListSchedulesRequest { name_prefix, group_name, state, page_size, page_token, ..Default::default() };
         let listed = context.call(request).await?;
         let schedules: Vec<Value> = listed.schedules.iter().map(shapes::summary).collect();
-        return Ok(shapes::compact(json!({ "Schedules": schedules, "NextToken": listed.next_page_token })));
+        return Ok(rest::compact(json!({ "Schedules": schedules, "NextToken": listed.next_page_token })));
     }
     let (name, request_id) = (params.required("Name")?, request_id(operation, &mut params)?);
     if matches!(operation, "CreateSchedule" | "UpdateSchedule") {
@@ -118,7 +117,7 @@ async fn run_for_groups(operation: &str, context: &Context, mut params: Params) 
         let request = v1::ListScheduleGroupsRequest { name_prefix, page_size, page_token, allow_stale: false };
         let listed = context.call(request).await?;
         let groups: Vec<Value> = listed.schedule_groups.iter().map(shapes::group).collect();
-        return Ok(shapes::compact(json!({ "ScheduleGroups": groups, "NextToken": listed.next_page_token })));
+        return Ok(rest::compact(json!({ "ScheduleGroups": groups, "NextToken": listed.next_page_token })));
     }
     let (name, request_id) = (params.required("Name")?, request_id(operation, &mut params)?);
     let tags = params.pairs("Tags", "Key", "Value")?;

@@ -56,7 +56,8 @@ impl Request {
 
     /// Whether method and path name the operation, as in the service `schemas`.
     pub(crate) fn is_rest(&self) -> bool {
-        let roots = ["/v1/registries", "/v1/discover", "/v1/policy", "/tags/", "/schedules", "/schedule-groups"];
+        let roots =
+            ["/v1/registries", "/v1/discover", "/v1/policy", "/v1/pipes", "/tags/", "/schedules", "/schedule-groups"];
         !self.headers.contains_key("x-amz-target") && roots.iter().any(|root| self.path.starts_with(root))
     }
 

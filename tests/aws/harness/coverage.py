@@ -9,6 +9,7 @@ import botocore.session
 
 SERVICES = {
     "events": "EventBridge",
+    "pipes": "Pipes",
     "scheduler": "Scheduler",
     "schemas": "Schemas",
     "sqs": "SQS",

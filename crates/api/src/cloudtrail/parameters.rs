@@ -19,7 +19,7 @@ const NAMES: &[(&str, &str, &str)] = &[
     ("kms", "name", "keyId"),
     ("kms", "resourceARN", "keyId"),
     ("kms", "provider", "customKeyStoreId"),
-    ("logs scheduler schemas", "resourceARN", "resourceArn"),
+    ("logs pipes scheduler schemas", "resourceARN", "resourceArn"),
     ("scheduler", "kmsKeyIdentifier", "kmsKeyArn"),
     ("sqs", "name", "queueName"),
     ("sqs", "namePrefix", "queueNamePrefix"),
@@ -32,6 +32,23 @@ const NAMES: &[(&str, &str, &str)] = &[
     ("sqs", "kmsKeyIdentifier", "kmsMasterKeyId"),
     ("sqs", "maxMessageBytes", "maximumMessageSize"),
     ("sqs", "receiveWaitSeconds", "receiveMessageWaitTimeSeconds"),
+];
+
+/// A pipe's member in the API's JSON form, and its place in AWS. An update does not name its source, so the members
+/// whose place depends on that stay where they are.
+const PIPE_PLACES: &[(&str, &[&str])] = &[
+    ("filterCriteria", &["sourceParameters", "filterCriteria"]),
+    ("enrichmentInputTemplate", &["enrichmentParameters", "inputTemplate"]),
+    ("enrichmentHttpParameters", &["enrichmentParameters", "httpParameters"]),
+    ("inputTemplate", &["targetParameters", "inputTemplate"]),
+    ("httpParameters", &["targetParameters", "httpParameters"]),
+    ("eventSource", &["targetParameters", "eventBridgeEventBusParameters", "source"]),
+    ("detailType", &["targetParameters", "eventBridgeEventBusParameters", "detailType"]),
+    ("eventResources", &["targetParameters", "eventBridgeEventBusParameters", "resources"]),
+    ("eventTime", &["targetParameters", "eventBridgeEventBusParameters", "time"]),
+    ("messageGroupId", &["targetParameters", "sqsQueueParameters", "messageGroupId"]),
+    ("messageDeduplicationId", &["targetParameters", "sqsQueueParameters", "messageDeduplicationId"]),
+    ("partitionKey", &["targetParameters", "kinesisStreamParameters", "partitionKey"]),
 ];
 
 /// The members of a queue's create or update that are not attributes.
@@ -65,10 +82,11 @@ fn of_operation(call: &Call<'_>, operation: &str, stored: &Members) -> Members {
     match call.service {
         "iam" => iam(call, operation, &mut members),
         "kms" => kms(operation, &mut members),
+        "pipes" => pipes(&mut members),
         "sqs" => sqs(call, operation, &mut members),
         _ => {}
     }
-    if matches!(call.service, "logs" | "schemas" | "sqs") {
+    if matches!(call.service, "logs" | "pipes" | "schemas" | "sqs") {
         let entry = |tag: &Value| (text(&tag["key"]).to_owned(), tag["value"].clone());
         replace(&mut members, "tags", "tags", |tags| Value::Object(items(&tags).map(entry).collect()));
     }
@@ -118,6 +136,20 @@ fn kms(operation: &str, members: &mut Members) {
     }
     let tag = |tag: &Value| json!({ "tagKey": tag["key"], "tagValue": tag["value"] });
     replace(members, "tags", "tags", |tags| items(&tags).map(tag).collect());
+}
+
+fn pipes(members: &mut Members) {
+    replace(members, "eventResources", "eventResources", |resources| items(&resources["arns"]).cloned().collect());
+    for (name, place) in PIPE_PLACES {
+        let Some((last, holders)) = place.split_last() else { continue };
+        let Some(value) = members.remove(*name) else { continue };
+        let holder = holders
+            .iter()
+            .try_fold(&mut *members, |holder, name| holder.entry(*name).or_insert_with(|| json!({})).as_object_mut());
+        if let Some(holder) = holder {
+            holder.insert((*last).to_owned(), value);
+        }
+    }
 }
 
 fn sqs(call: &Call<'_>, operation: &str, members: &mut Members) {

@@ -51,6 +51,9 @@ fn derived(call: &Call<'_>, parameters: &Value) -> Value {
             by_noun()
         }
         ("events" | "scheduler" | "schemas", it) if it.starts_with("Create") || it.starts_with("Update") => by_noun(),
+        ("pipes", "CreatePipe" | "UpdatePipe" | "DeletePipe" | "StartPipe" | "StopPipe") => {
+            json!({ "arn": arn, "name": name })
+        }
         ("iam", "CreateOpenIDConnectProvider") => by_noun(),
         ("iam", "CreateRole" | "CreateUser" | "CreatePolicy") => {
             let (noun, path) = (lower_first(noun), parameters["path"].as_str().unwrap_or("/"));

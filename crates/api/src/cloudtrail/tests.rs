@@ -77,6 +77,16 @@ fn parameters_have_the_names_of_aws() {
             json!({"status": "ACCESS_KEY_STATUS_INACTIVE"}),
             json!({"status": "Inactive"}),
         ),
+        (
+            "CreatePipe",
+            "pipes:CreatePipe",
+            json!({"name": "q", "inputTemplate": hidden, "messageGroupId": "g", "tags": tags}),
+            json!({
+                "name": "q",
+                "targetParameters": {"inputTemplate": hidden, "sqsQueueParameters": {"messageGroupId": "g"}},
+                "tags": {"a": "b"},
+            }),
+        ),
         ("ListRules", "events:ListRules", json!({}), Value::Null),
     ] {
         let found = converted(&stored(name, action, "q", given));
@@ -91,6 +101,7 @@ fn only_a_change_that_was_made_has_response_elements() {
         ("PutRule", "events:PutRule", "rule/r", "/ruleArn"),
         ("CreateApiDestination", "events:CreateApiDestination", "api-destination/d", "/apiDestinationArn"),
         ("CreateScheduleGroup", "scheduler:CreateScheduleGroup", "schedule-group/g", "/scheduleGroupArn"),
+        ("StopPipe", "pipes:StopPipe", "pipe/p", "/arn"),
         ("CreateRole", "iam:CreateRole", "role/r", "/role/arn"),
         ("CreateOidcProvider", "iam:CreateOpenIDConnectProvider", "oidc-provider/p", "/openIDConnectProviderArn"),
         ("CreateEncryptionKey", "kms:CreateKey", "key/k", "/keyMetadata/arn"),
@@ -117,6 +128,7 @@ fn errors_have_the_codes_of_aws() {
         ("sqs:DeleteQueue", "ACCESS_DENIED", "AccessDeniedException", "AccessDenied"),
         ("events:DeleteRule", "RESOURCE_NOT_FOUND", "rule `r` does not exist", "ResourceNotFoundException"),
         ("events:PutRule", "EVENT_PATTERN_INVALID", "", "InvalidEventPatternException"),
+        ("pipes:DescribePipe", "RESOURCE_NOT_FOUND", "pipe `p` does not exist", "NotFoundException"),
         ("iam:GetRole", "RESOURCE_NOT_FOUND", "NoSuchEntity", "NoSuchEntityException"),
         ("logs:CreateLogGroup", "VALIDATION_FAILED", "invalid field: Name", "InvalidParameterException"),
         ("sqs:CreateQueue", "VALIDATION_FAILED", "InvalidAttributeName", "InvalidAttributeName"),

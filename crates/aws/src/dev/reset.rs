@@ -50,6 +50,12 @@ pub(crate) async fn handle(
     for account in open {
         administrators.push(dev.administrator_of(api, client, Some(account)).await?);
     }
+    // A pipe would go on filling the queues and buses of any account.
+    for caller in &administrators {
+        for pipe in view.resources("pipe", caller.scope().account()).collect::<Vec<_>>() {
+            call!(caller, v1::DeletePipeRequest { name: pipe.name.clone() });
+        }
+    }
     // Targets can refer to resources of other accounts, so all buses go first.
     for caller in &administrators {
         delete_schedules(caller, &view).await?;

@@ -1,6 +1,5 @@
 //! Reads and writes the Scheduler's shapes of schedules, targets and groups.
 
-use prost_types::Timestamp;
 use serde_json::{Value, json};
 
 use bascule_api::status::Refusal;
@@ -9,6 +8,7 @@ use bascule_api::v1::{self, ActionAfterCompletion, FlexibleTimeWindowMode, Sched
 use bascule_model::time::Millis;
 
 use crate::query::{Params, invalid};
+use crate::rest::{compact, seconds};
 
 /// Takes `State`.
 pub(super) fn state(params: &mut Params) -> Result<i32, Refusal> {
@@ -97,18 +97,6 @@ fn read_target(target: &mut Params) -> Result<v1::ScheduleTarget, Refusal> {
             Ok(v1::ScheduleKinesisParameters { partition_key: it.required("PartitionKey")? })
         })?,
     })
-}
-
-/// Removes an object's members that are null or empty text.
-pub(super) fn compact(mut object: Value) -> Value {
-    if let Some(members) = object.as_object_mut() {
-        members.retain(|_, value| !value.is_null() && value.as_str() != Some(""));
-    }
-    object
-}
-
-fn seconds(time: Option<Timestamp>) -> Option<f64> {
-    time.map(|time| time.seconds as f64 + f64::from(time.nanos / 1_000_000) / 1e3)
 }
 
 pub(super) fn group(group: &v1::ScheduleGroup) -> Value {
