@@ -8,12 +8,17 @@ use bascule_model::destination::PLAIN_HTTP;
 use bascule_model::fault::{Fault, Kind};
 use bascule_model::target::Route;
 use bascule_permissions::connection_users::{User, targets};
-use bascule_statemachine::level::resources::API_DESTINATION;
+use bascule_statemachine::level::resources::{API_DESTINATION, PIPE};
 use bascule_view::{Connection, View};
 
 /// Fails if a destination or a target uses the connection.
 pub(super) fn check_delete(view: &View, stored: &Connection) -> Result<(), Fault> {
     if let Some(user) = view.users_of(stored.account, stored.uid).next() {
+        if user.kind == PIPE.kind {
+            let reason =
+                format!("is used by pipe `{}`: first delete the pipe or give it another connection", user.name);
+            return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
+        }
         return Err(connection::in_use(stored.name.as_str(), &user.name));
     }
     let user = targets(view, stored).find(|user| !user.is_left_over);
