@@ -10,6 +10,7 @@ pub mod grpc;
 pub mod http_proxy;
 pub mod kafka;
 pub mod nats;
+pub mod postgres;
 pub mod proxy;
 pub mod rabbitmq;
 pub mod s3;

@@ -36,7 +36,7 @@ impl ReservedPorts {
     }
 
     /// Returns a loopback address that is neither in use nor reserved.
-    pub(super) fn reserve(&mut self) -> Outcome<SocketAddr> {
+    pub(crate) fn reserve(&mut self) -> Outcome<SocketAddr> {
         for _ in 0..TRIES {
             let mut bytes = [0; 2];
             SystemAmbient.fill(&mut bytes)?;

@@ -17,7 +17,7 @@ use crate::aws::msk::MskTokens;
 use crate::failures::{denied, unusable_login};
 use crate::kafka::connection::Connection;
 use crate::kafka::reply;
-use crate::kafka::scram::Scram;
+use crate::scram::Scram;
 
 /// The credentials that every new connection presents.
 pub(super) enum Login {

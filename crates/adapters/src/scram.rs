@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 const ITERATIONS: RangeInclusive<u32> = 4_096..=16_384;
 
 /// A login that has not seen the broker's challenge yet.
-pub(super) struct Scram {
+pub(crate) struct Scram {
     hash: Hash,
     password: Secret,
     nonce: String,
@@ -22,22 +22,22 @@ pub(super) struct Scram {
 }
 
 /// The answer to the broker's challenge.
-pub(super) struct Answer {
-    pub(super) message: String,
+pub(crate) struct Answer {
+    pub(crate) message: String,
     server_signature: Vec<u8>,
 }
 
 impl Scram {
-    pub(super) fn new(hash: Hash, user: &str, password: Secret, random: &[u8]) -> Self {
+    pub(crate) fn new(hash: Hash, user: &str, password: Secret, random: &[u8]) -> Self {
         let (user, nonce) = (user.replace('=', "=3D").replace(',', "=2C"), STANDARD.encode(random));
         Self { hash, password, introduction: format!("n={user},r={nonce}"), nonce }
     }
 
-    pub(super) fn first_message(&self) -> String {
+    pub(crate) fn first_message(&self) -> String {
         format!("n,,{}", self.introduction)
     }
 
-    pub(super) fn answer(&self, challenge: &[u8]) -> Result<Answer, String> {
+    pub(crate) fn answer(&self, challenge: &[u8]) -> Result<Answer, String> {
         let malformed = || "its SCRAM challenge is malformed".to_owned();
         let challenge = std::str::from_utf8(challenge).map_err(|_| malformed())?;
         let mut parts = challenge.split(',');
@@ -65,7 +65,7 @@ impl Scram {
 
 impl Answer {
     /// Checks the broker's last message, which proves that it knows the password too.
-    pub(super) fn verify(&self, last: &[u8]) -> Result<(), String> {
+    pub(crate) fn verify(&self, last: &[u8]) -> Result<(), String> {
         let signature = last.split(|byte| *byte == b',').next().and_then(|part| part.strip_prefix(b"v="));
         match signature.and_then(|signature| STANDARD.decode(signature).ok()) {
             Some(signature) if constant_time_eq(&signature, &self.server_signature) => Ok(()),
