@@ -181,19 +181,18 @@ struct Consumer {
 
 impl Consumer {
     /// Finds where each partition begins, and commits that. So a restart skips nothing, and a group that cannot be used
-    /// fails before any record is delivered.
+    /// or has lost records fails before any is delivered.
     async fn start(&self, starts_at_end: bool) -> SourceResult<()> {
         self.adopt(&self.topic.metadata_from(&self.topic.bootstrap, false).await?).await?;
-        if self.partitions.lock().positions().is_empty() {
-            let (edge, limit) =
-                if starts_at_end { (Edge::End, self.topic.budget) } else { (Edge::Beginning, SURVEY_TIMEOUT) };
-            let (offsets, failure) = self.survey(edge, limit).await;
-            // A partition that gets no offset here will start at its beginning.
-            if let Some(failure) = failure.filter(|_| starts_at_end) {
-                return Err(failure);
-            }
-            self.partitions.lock().begin_at(&offsets);
+        let starts_at_end = starts_at_end && self.partitions.lock().positions().is_empty();
+        let (edge, limit) =
+            if starts_at_end { (Edge::End, self.topic.budget) } else { (Edge::Beginning, SURVEY_TIMEOUT) };
+        let (offsets, failure) = self.survey(edge, limit).await;
+        // A partition that gets no offset here will start at its beginning.
+        if let Some(failure) = failure.filter(|_| starts_at_end) {
+            return Err(failure);
         }
+        self.partitions.lock().begin_at(&offsets)?;
         self.commit(Partitions::positions).await
     }
 

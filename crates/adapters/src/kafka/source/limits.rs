@@ -2,27 +2,25 @@
 
 use std::time::Duration;
 
-const MIB: usize = 1 << 20;
-
 /// The partitions of a topic. Replies about all of them must fit the connection's limit.
 pub(super) const TOPIC_LIMIT_PARTITIONS: usize = 20_000;
 /// One batch as the broker stores it. Kafka's default for `max.message.bytes` is 1 MiB.
-pub(super) const STORED_BATCH_LIMIT_BYTES: usize = 16 * MIB;
+pub(super) const STORED_BATCH_LIMIT_BYTES: usize = 16 * 1_024 * 1_024;
 /// The records of one batch, unpacked.
-pub(super) const BATCH_LIMIT_BYTES: usize = 32 * MIB;
+pub(super) const BATCH_LIMIT_BYTES: usize = 32 * 1_024 * 1_024;
 /// The key and the headers of one record. Their JSON form is up to six times as large.
 pub(super) const KEY_AND_HEADERS_LIMIT_BYTES: usize = 256 * 1_024;
 
 /// What one request asks for. A broker sends more only if the first batch is larger.
-pub(super) const REQUEST_BYTES: usize = 4 * MIB;
+pub(super) const REQUEST_BYTES: usize = 4 * 1_024 * 1_024;
 /// How much of a reply is read: the largest batch, and the entries of all partitions.
-pub(super) const REPLY_LIMIT_BYTES: usize = STORED_BATCH_LIMIT_BYTES + MIB;
+pub(super) const REPLY_LIMIT_BYTES: usize = STORED_BATCH_LIMIT_BYTES + 1_024 * 1_024;
 /// All replies over 1 MiB that are being read or wait to be unpacked.
 pub(super) const REPLIES_LIMIT_BYTES: usize = 3 * REPLY_LIMIT_BYTES;
 /// The unpacked records that the pipe has not fetched yet. One batch may exceed it.
-pub(super) const BUFFER_LIMIT_BYTES: usize = 32 * MIB;
+pub(super) const BUFFER_LIMIT_BYTES: usize = 32 * 1_024 * 1_024;
 /// The least and the most that one partition reads ahead.
-pub(super) const SHARE_BYTES: (usize, usize) = (16 * 1_024, MIB);
+pub(super) const SHARE_BYTES: (usize, usize) = (16 * 1_024, 1_024 * 1_024);
 
 /// The open requests to one leader.
 pub(super) const LEADER_LIMIT_REQUESTS: usize = 4;

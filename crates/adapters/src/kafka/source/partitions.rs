@@ -110,13 +110,16 @@ impl Partitions {
         (led, self.all.iter().position(|partition| partition.leader.is_none()))
     }
 
-    /// Gives a start to those of the partitions that have none.
-    pub(super) fn begin_at(&mut self, offsets: &[(usize, i64)]) {
-        for (index, offset) in offsets {
-            if let Some(partition) = self.all.get_mut(*index) {
-                partition.next.get_or_insert(*offset);
+    /// Gives a start to those of the partitions that have none. Fails if another is before its offset.
+    pub(super) fn begin_at(&mut self, offsets: &[(usize, i64)]) -> SourceResult<()> {
+        for (index, offset) in offsets.iter().copied() {
+            let Some(partition) = self.all.get_mut(index) else { continue };
+            let next = *partition.next.get_or_insert(offset);
+            if next < offset {
+                return Err(problems::loss(&self.origin, index, next));
             }
         }
+        Ok(())
     }
 
     /// Opens buffered records. The partitions take turns, and get equal parts of the limit.

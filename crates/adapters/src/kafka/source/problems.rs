@@ -61,17 +61,22 @@ pub(super) enum Verdict {
 pub(super) fn of_partition(code: i16, origin: &Origin, partition: usize, offset: i64) -> Verdict {
     let topic = &origin.topic;
     match Error::try_from_code(code) {
-        Some(Error::OffsetOutOfRange) => Verdict::Stop(SourceError(format!(
-            "records may be lost: partition {partition} of Kafka topic `{topic}` does not have offset {offset}, which \
-             the pipe must read next. Kafka has deleted records before the pipe read them, or the partition was \
-             truncated. To accept the loss, {}",
-            reset(origin, partition, "--to-earliest")
-        ))),
+        Some(Error::OffsetOutOfRange) => Verdict::Stop(loss(origin, partition, offset)),
         Some(Error::CorruptMessage) => Verdict::Damaged,
         // A topic that is created again has other offsets, so the group must be asked again.
         Some(Error::UnknownTopicOrPartition | Error::TopicAuthorizationFailed) => Verdict::Stop(of_topic(code, topic)),
         _ => Verdict::Retry(of_topic(code, topic)),
     }
+}
+
+pub(super) fn loss(origin: &Origin, partition: usize, offset: i64) -> SourceError {
+    SourceError(format!(
+        "records may be lost: partition {partition} of Kafka topic `{}` does not have offset {offset}, which the pipe \
+         must read next. Kafka has deleted records before the pipe read them, or the partition was truncated. To \
+         accept the loss, {}",
+        origin.topic,
+        reset(origin, partition, "--to-earliest")
+    ))
 }
 
 pub(super) fn of_topic(code: i16, topic: &str) -> SourceError {
