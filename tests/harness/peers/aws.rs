@@ -16,7 +16,7 @@ use std::thread;
 
 use anyhow::bail;
 use bascule_api::v1::{self, aws_authorization, connection_authorization};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::Outcome;
 use crate::peers::aws::moto::Moto;
@@ -94,9 +94,7 @@ impl Resource {
         if self == API {
             bail!("moto does not serve calls to an API");
         }
-        let moto = Moto::running(program)?;
-        moto.create(self)?;
-        Ok(Box::new(Server::listen(self, Some(front), Some(moto))?))
+        Ok(Box::new(Server::with_moto(self, front, program)?))
     }
 }
 
@@ -140,6 +138,26 @@ impl Server {
     /// Fails if no port is free.
     pub fn behind(resource: Resource, front: SocketAddr) -> Outcome<Self> {
         Self::listen(resource, Some(front), None)
+    }
+
+    /// Like [`Resource::real`].
+    ///
+    /// # Errors
+    /// Fails if moto does not start, or cannot create the resource.
+    pub fn with_moto(resource: Resource, front: SocketAddr, program: &Path) -> Outcome<Self> {
+        let moto = Moto::running(program)?;
+        moto.create(resource)?;
+        Self::listen(resource, Some(front), Some(moto))
+    }
+
+    /// Calls an operation of SQS in moto, and adds the URL of the server's queue to the input.
+    ///
+    /// # Errors
+    /// Fails if the server is a fake, or moto refuses.
+    pub fn call_queue(&self, operation: &str, mut input: Value) -> Outcome<Value> {
+        let Some(moto) = &self.moto else { bail!("a fake has no queue to call") };
+        input["QueueUrl"] = moto.queue_url(self.resource).into();
+        moto.call(self.resource, "sqs", operation, &input)
     }
 
     fn listen(resource: Resource, front: Option<SocketAddr>, moto: Option<Arc<Moto>>) -> Outcome<Self> {
@@ -240,7 +258,7 @@ fn serve(stream: &TcpStream, resource: Resource, state: &Mutex<State>, moto: Opt
         let staged = staged(&request, resource, &mut lock(state));
         let response = match (staged, moto) {
             (Some(response), _) => response,
-            (None, Some(moto)) => request.send(moto)?,
+            (None, Some(moto)) => moto::in_order(request, resource).send(moto)?,
             (None, None) => fake::answer(&request, resource, &mut lock(state))?,
         };
         response.write(stream)?;

@@ -1,4 +1,10 @@
 //! The peers of NATS targets: a fake, and `nats-server`. The stream `EVENTS` stores the subjects `events.>`.
+//!
+//! In: a test's options.
+//! Out: a running peer on loopback ports, and the messages that it holds.
+//! Never: a server that the test did not start.
+
+mod source;
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
@@ -195,16 +201,23 @@ fn launch(program: &Path, folder: &Path, config: &str) -> Outcome<(Process, Sock
 
 /// Calls JetStream's API for the stream.
 fn request(connection: &mut BufReader<TcpStream>, verb: &str, request: &Value) -> Outcome<Value> {
-    let request = request.to_string();
-    let lines = format!("PUB $JS.API.STREAM.{verb}.EVENTS reply {}\r\n{request}\r\n", request.len());
+    call(connection, &format!("STREAM.{verb}.EVENTS"), &request.to_string())
+}
+
+fn call(connection: &mut BufReader<TcpStream>, operation: &str, request: &str) -> Outcome<Value> {
+    let lines = format!("PUB $JS.API.{operation} reply {}\r\n{request}\r\n", request.len());
     connection.get_mut().write_all(lines.as_bytes())?;
+    let reply = reply(connection)?;
+    ensure!(reply["error"].is_null(), "{operation}: {reply}");
+    Ok(reply)
+}
+
+fn reply(connection: &mut BufReader<TcpStream>) -> Outcome<Value> {
     loop {
         let line = read_line(connection)?;
         ensure!(!line.starts_with("-ERR"), "{line}");
         if let Some(size) = line.strip_prefix("MSG reply 1 ") {
-            let reply: Value = serde_json::from_slice(&read_payload(connection, size)?)?;
-            ensure!(reply["error"].is_null(), "{verb}: {reply}");
-            return Ok(reply);
+            return Ok(serde_json::from_slice(&read_payload(connection, size)?)?);
         }
     }
 }

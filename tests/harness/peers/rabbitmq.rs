@@ -1,4 +1,10 @@
 //! The peers of RabbitMQ targets: a fake, and the real server. The exchange `events` leads to the queue `events`.
+//!
+//! In: a test's options.
+//! Out: a running peer on loopback ports, and the messages that it holds.
+//! Never: a server that the test did not start.
+
+mod source;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -60,12 +66,16 @@ fn text_entry(properties: &[u8], name: &str) -> Option<String> {
 }
 
 fn write_frame(mut client: &TcpStream, kind: u8, channel: u8, parts: &[&[u8]]) -> Outcome {
+    Ok(client.write_all(&frame(kind, channel, parts)?)?)
+}
+
+fn frame(kind: u8, channel: u8, parts: &[&[u8]]) -> Outcome<Vec<u8>> {
     let payload = parts.concat();
     let mut frame = vec![kind, 0, channel];
     frame.extend(u32::try_from(payload.len())?.to_be_bytes());
     frame.extend(payload);
     frame.push(0xce);
-    Ok(client.write_all(&frame)?)
+    Ok(frame)
 }
 
 /// Reads the frames of the login, and answers them.
@@ -138,9 +148,13 @@ fn serve(client: &TcpStream, state: &Mutex<State>) -> Outcome {
 
 /// A running RabbitMQ, which the test sets up and reads through the management API.
 pub struct Server {
-    /// The broker and `epmd`. They are killed before the folder is removed.
-    _processes: [Process; 2],
-    _folder: TempDir,
+    /// The broker and `epmd` are killed before the folder is removed.
+    broker: Process,
+    _epmd: Process,
+    folder: TempDir,
+    /// What starts the broker.
+    command: Command,
+    _ports: [(TcpSocket, SocketAddr); 5],
     front: SocketAddr,
     address: SocketAddr,
     /// Where it listens with TLS, if it was given certificates.
@@ -166,6 +180,19 @@ impl Server {
     /// # Errors
     /// Fails with the server's log if it does not start.
     pub fn start(front: SocketAddr, installed: &Path, files: &[(&str, &str)]) -> Outcome<Self> {
+        Self::with_message_limit(front, installed, files, MESSAGE_LIMIT_BYTES)
+    }
+
+    /// Like [`Self::start`], with another `max_message_size`.
+    ///
+    /// # Errors
+    /// Fails with the server's log if it does not start.
+    pub fn with_message_limit(
+        front: SocketAddr,
+        installed: &Path,
+        files: &[(&str, &str)],
+        limit_bytes: usize,
+    ) -> Outcome<Self> {
         let folder = tempfile::Builder::new().prefix("bascule-rabbitmq-").tempdir()?;
         let reserved = [reserve()?, reserve()?, reserve()?, reserve()?, reserve()?];
         let [address, tls_address, management, epmd, distribution] = reserved.each_ref().map(|(_, address)| *address);
@@ -174,7 +201,7 @@ impl Server {
         let mut config = format!(
             "listeners.tcp.1 = {address}\nmanagement.tcp.ip = 127.0.0.1\nmanagement.tcp.port = {port}\n\
              distribution.listener.interface = 127.0.0.1\nlog.console = true\nlog.file = false\n\
-             frame_max = {FRAME_BYTES}\nmax_message_size = {MESSAGE_LIMIT_BYTES}\n"
+             frame_max = {FRAME_BYTES}\nmax_message_size = {limit_bytes}\n"
         );
         let has = |file: &str| files.iter().any(|(name, _)| *name == file);
         if has("advanced.config") {
@@ -195,13 +222,12 @@ impl Server {
         fs::write(home.join("plugins"), format!("[{plugins}].\n"))?;
         files.iter().try_for_each(|(name, content)| fs::write(home.join(name), content))?;
         let bin = installed.canonicalize()?.join("bin");
-        let start = |program: &str, ready: &str| {
-            let mut command = command(&bin.join(program), home, epmd.port(), distribution.port());
-            Process::start(&mut command, home.join(format!("{program}.log")), ready)
-        };
-        let _processes = [start("epmd", "")?, start("rabbitmq-server", "Server startup complete")?];
+        let [mut epmd, mut command] =
+            ["epmd", "rabbitmq-server"].map(|it| command(&bin.join(it), home, epmd.port(), distribution.port()));
+        let _epmd = Process::start(&mut epmd, home.join("epmd.log"), "")?;
+        let (broker, taken) = (launch(&mut command, home)?, Mutex::default());
         let server =
-            Self { _processes, _folder: folder, front, address, tls_address, management, taken: Mutex::default() };
+            Self { broker, _epmd, folder, command, _ports: reserved, front, address, tls_address, management, taken };
         let full = json!({ "x-max-length": 0, "x-overflow": "reject-publish" });
         server.call("PUT", "queues/%2F/events", &json!({ "durable": true }))?;
         server.call("PUT", "queues/%2F/full", &json!({ "durable": true, "arguments": full }))?;
@@ -209,6 +235,16 @@ impl Server {
         server.add_user("app", ".*")?;
         server.behave(Behaviour::Accept)?;
         Ok(server)
+    }
+
+    /// Kills the broker, and starts it again with the same data and ports.
+    ///
+    /// # Errors
+    /// Fails with the server's log if it does not start.
+    pub fn restart(&mut self) -> Outcome {
+        self.broker.kill();
+        self.broker = launch(&mut self.command, self.folder.path())?;
+        Ok(())
     }
 
     /// Adds a user with the password `secret`, who may publish to the exchanges that match `write`.
@@ -240,6 +276,10 @@ impl Server {
         let (_, content) = response.split_once("\r\n\r\n").unwrap_or_default();
         Ok(serde_json::from_str(content).unwrap_or_default())
     }
+}
+
+fn launch(command: &mut Command, home: &Path) -> Outcome<Process> {
+    Process::start(command, home.join("rabbitmq-server.log"), "Server startup complete")
 }
 
 fn command(program: &Path, home: &Path, epmd_port: u16, distribution_port: u16) -> Command {

@@ -61,7 +61,7 @@ impl Moto {
         Ok(response.body)
     }
 
-    fn call(&self, resource: Resource, service: &str, operation: &str, input: &Value) -> Outcome<Value> {
+    pub(super) fn call(&self, resource: Resource, service: &str, operation: &str, input: &Value) -> Outcome<Value> {
         let prefix = match service {
             "sqs" => "AmazonSQS",
             "states" => "AWSStepFunctions",
@@ -81,7 +81,7 @@ impl Moto {
         self.post("/", &headers, format!("Version=2010-03-31&{form}")).map(drop)
     }
 
-    fn queue_url(&self, resource: Resource) -> String {
+    pub(super) fn queue_url(&self, resource: Resource) -> String {
         format!("http://{}/{ACCOUNT}/{}", self.address, if resource.service == "sqs" { resource.name } else { INBOX })
     }
 
@@ -186,6 +186,19 @@ impl Moto {
             }
         }
     }
+}
+
+/// Lets a receive from a FIFO queue take only one message. When the visibility timeout of several messages of a group
+/// has ended, moto returns the last of them first, which SQS never does.
+pub(super) fn in_order(mut request: Request, resource: Resource) -> Request {
+    if resource == SQS_FIFO
+        && request.header("x-amz-target") == "AmazonSQS.ReceiveMessage"
+        && let Ok(mut input) = serde_json::from_str::<Value>(&request.body)
+    {
+        input["MaxNumberOfMessages"] = 1.into();
+        request.body = input.to_string();
+    }
+    request
 }
 
 /// Moto takes the service and the region from this header, and does not check its signature.
