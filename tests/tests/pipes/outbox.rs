@@ -233,7 +233,7 @@ async fn a_table_that_cannot_be_read_or_emptied_is_named() -> Outcome {
     let row = insert("a", "a1").replace("bascule_outbox", "T");
     let setup = format!("CREATE SCHEMA \"Sales\"; {} {row}", table.definition("app")?);
     for (sql, expected) in [
-        ("SELECT", "does not exist (SQLSTATE 42P01). Check the pipe's table, or create it: `bascule pipe outbox-sql`"),
+        ("SELECT", "does not exist (SQLSTATE 3F000). Check the pipe's table, or create it: `bascule pipe outbox-sql`"),
         (&format!("{setup} REVOKE DELETE ON T FROM app"), "SELECT and DELETE"),
         ("GRANT DELETE ON T TO app; ALTER TABLE T RENAME source TO origin", "needs the columns"),
         ("ALTER TABLE T RENAME origin TO source; ALTER TABLE T ENABLE ROW LEVEL SECURITY", "row-level security keeps"),
