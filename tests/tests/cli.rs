@@ -13,6 +13,7 @@ mod imports;
 mod names;
 mod patterns;
 mod pins;
+mod pipes;
 mod plans;
 mod round_trips;
 mod schedules;

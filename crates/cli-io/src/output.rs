@@ -28,6 +28,7 @@ pub mod metric;
 pub mod organization;
 pub mod pattern;
 pub mod pending_event;
+pub mod pipe;
 pub mod policy;
 pub mod policy_warning;
 pub mod principal;

@@ -58,6 +58,7 @@ pub mod org;
 pub mod pairs;
 pub mod partner;
 pub mod pattern;
+pub mod pipe;
 pub mod policy;
 pub mod principal;
 pub mod queue;
@@ -320,6 +321,9 @@ pub enum Noun {
     /// Manage groups of schedules.
     #[command(subcommand)]
     ScheduleGroup(schedule_group::Verb),
+    /// Manage pipes, which send the records of a queue, a broker or an outbox table to a target.
+    #[command(subcommand)]
+    Pipe(pipe::Verb),
     /// Manage validators, which check the events of a bus against schemas.
     #[command(subcommand)]
     Validator(validator::Verb),
@@ -401,6 +405,9 @@ pub enum Noun {
     /// `Policy`. A FIFO queue can also have `ContentBasedDeduplication`, `DeduplicationScope` and
     /// `FifoThroughputLimit`. A bus can have `OrderingKeyPath`, `ClientTokenPath` and `DeduplicationSeconds`.
     ///
+    /// A pipe has the fields of `CreatePipe`, and needs `Name`, `Source`, `Target` and `RoleArn`. Pipes are written after
+    /// rules and targets, and deleted before them. What a pipe reads cannot be changed.
+    ///
     /// For a bus with `ReferenceOnly: true`, the statements of `Policy` are added to those of the bus, and replace
     /// statements with the same `Sid`. If that bus does not exist, it is created with the default settings.
     ///
@@ -416,7 +423,7 @@ pub enum Noun {
     /// The other sections have one file each: `Queues`, `Connections`, `ApiDestinations`, `ServiceDestinations`,
     /// `Archives`, `LogGroups`, `LogPolicies`, `LogDeliverySources`, `LogDeliveryDestinations`, `LogDeliveries`,
     /// `RegionLinks`, `RegionAcceptances`, `Partners`, `WebhookSources`, `Registries`, `Schemas`, `Discoverers`,
-    /// `Validators`, `Alarms`, `Detectors`, `ScheduleGroups`, `Schedules`, `Policies`, `Roles` and `Users`.
+    /// `Validators`, `Alarms`, `Detectors`, `ScheduleGroups`, `Schedules`, `Pipes`, `Policies`, `Roles` and `Users`.
     ///
     /// Generated ids are written as `<cluster>`, `<organization>`, `<root>` and `<unit:/Path>`, which `apply` fills in.
     Export(folder::Export),
@@ -466,6 +473,7 @@ fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
         Noun::Console => Box::pin(console::run(ctx)),
         Noun::Schedule(verb) => Box::pin(schedule::run(verb, ctx)),
         Noun::ScheduleGroup(verb) => Box::pin(schedule_group::run(verb, ctx)),
+        Noun::Pipe(verb) => Box::pin(pipe::run(verb, ctx)),
         Noun::Discoverer(verb) => Box::pin(discoverer::run(verb, ctx)),
         Noun::LogDelivery(verb) => Box::pin(log_delivery::run(verb, ctx)),
         Noun::LogGroup(verb) => Box::pin(log_group::run(verb, ctx)),

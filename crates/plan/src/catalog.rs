@@ -22,6 +22,7 @@ use crate::plan::StepAction;
 use crate::resource_type::{ResourceType, warning};
 
 pub mod log_settings;
+pub mod pipes;
 pub mod regions;
 pub mod schedules;
 pub mod schemas;
@@ -50,6 +51,7 @@ pub static RESOURCE_TYPES: &[&ResourceType] = &[
     &log_settings::SOURCE,
     &log_settings::DESTINATION,
     &log_settings::DELIVERY,
+    &pipes::PIPE,
 ];
 
 /// API destinations.

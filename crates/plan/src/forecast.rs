@@ -19,6 +19,7 @@ use bascule_model::cause::Cause;
 use bascule_model::limits::{RECEIVES_LIMIT_COUNT, TAGS_LIMIT_COUNT};
 
 use crate::Setup;
+use crate::catalog::pipes::PIPE;
 use crate::catalog::{RESOURCE_TYPES, regions};
 use crate::generic::Definition;
 use crate::plan::{ApplyStep, StepAction, StepResource};
@@ -209,6 +210,7 @@ impl<'a> Forecast<'a> {
             (Reason::ValidationFailed, StepResource::Generic(it)) => {
                 error.cause() == Some(Cause::NoSchemaVersion) && self.used_by(it).any(|named| self.is_changed(&named))
                     || it.references().any(|arn| self.excuses_role(arn, error) || self.excuses_route(arn, error))
+                    || self.excuses_source(it, error)
             }
             (Reason::ValidationFailed, StepResource::Rule(_, it)) => self.excuses_role(&it.role_arn, error),
             (Reason::ValidationFailed, StepResource::Target(_, _, it)) => {
@@ -266,6 +268,12 @@ impl<'a> Forecast<'a> {
     fn excuses_role(&self, arn: &str, error: &Error) -> bool {
         error.cause() == Some(Cause::RoleNotAssumable)
             && self.named(arn).is_some_and(|named| named.0 == "role" && self.done.contains_key(&named))
+    }
+
+    /// Whether an earlier step creates the queue that a pipe reads. The emulator refuses a missing FIFO queue.
+    fn excuses_source(&self, it: &Definition, error: &Error) -> bool {
+        let is_about_source = error.refusal().is_some_and(|it| it.fields.iter().any(|field| field.subject == "Source"));
+        *it.kind == PIPE && is_about_source && self.is_new(it.text("Source"))
     }
 
     /// Whether an earlier step writes the link that a forwarder lacks, or that does not cover it yet.

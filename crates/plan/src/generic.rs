@@ -13,6 +13,7 @@ use bascule_cli_io::limits::EXPORT_FILE_DOCUMENTS_MAX_BYTES;
 use bascule_cli_io::output::yaml::Verbatim;
 use bascule_model::arn::Scope;
 
+use crate::catalog::pipes::{FILTER_CRITERIA, PIPE};
 use crate::pins::{PINNED_SCHEMA, VersionContent};
 use crate::references::Named;
 use crate::resource::compact;
@@ -29,6 +30,13 @@ pub fn bus_arn(bus: String, home: Option<&Scope>) -> String {
 
 fn member<'a>(value: Option<&'a Value>, key: &str) -> Option<&'a Value> {
     if let Some(Value::Object(members)) = value { members.get(key) } else { None }
+}
+
+/// The patterns of a pipe's filters.
+fn filter_patterns(criteria: &Value) -> Vec<&str> {
+    let Some(Value::List(filters)) = member(Some(criteria), "Filters") else { return Vec::new() };
+    let patterns = filters.iter().map(|filter| member(Some(filter), "Pattern"));
+    patterns.map(|it| if let Some(Value::Text(text)) = it { text.as_str() } else { "" }).collect()
 }
 
 /// One resource.
@@ -112,6 +120,9 @@ impl Definition {
             {
                 *text = compact(text);
             }
+            if *key == FILTER_CRITERIA {
+                *value = Value::List(filter_patterns(value).into_iter().map(|it| Value::Text(compact(it))).collect());
+            }
         }
         it
     }
@@ -134,7 +145,9 @@ impl Definition {
             Some(Value::Text(arn)) => Some(arn.as_str()),
             _ => None,
         });
-        single.chain(self.texts("Buses")).chain(of_target)
+        let of_pipe = ["Source", "Enrichment", "Target"].map(|key| self.text(key));
+        let of_pipe = of_pipe.into_iter().filter(move |it| *self.kind == PIPE && it.starts_with("arn:"));
+        single.chain(self.texts("Buses")).chain(of_target).chain(of_pipe)
     }
 
     fn field(&self, key: &str) -> Option<&Value> {
@@ -194,6 +207,11 @@ impl Serialize for Definition {
         for (key, value) in &self.fields {
             match value {
                 Value::Text(text) if self.documents.contains(key) => map.serialize_entry(key, &Verbatim(text))?,
+                Value::Object(_) if *key == FILTER_CRITERIA => {
+                    let filters =
+                        filter_patterns(value).into_iter().map(|it| BTreeMap::from([("Pattern", Verbatim(it))]));
+                    map.serialize_entry(key, &BTreeMap::from([("Filters", Vec::from_iter(filters))]))?;
+                }
                 _ => map.serialize_entry(key, value)?,
             }
         }

@@ -91,7 +91,8 @@ pub fn import(
     if resources.is_empty() {
         return Err(Error::Argument { flag: "SOURCE", problem: why_empty(&templates, report) });
     }
-    let setup = convert::setup(resources, options, &relocation, report).map_err(complete)?;
+    let with_queues = relocation.with_queues(&resources);
+    let setup = convert::setup(resources, options, &with_queues, report).map_err(complete)?;
     announce(invented, &setup, report)?;
     Ok(setup)
 }

@@ -114,7 +114,7 @@ pub(crate) fn check_pattern(node: &Node) -> Result<(), Problem> {
                 format!(" ({position} of the pattern)")
             };
             let hint = "each field of a pattern needs a list of the values to match";
-            Err(Problem::new(node.line, format!("`EventPattern`: {invalid}{position}")).with_hint(hint))
+            Err(Problem::new(node.line, format!("`{}`: {invalid}{position}", node.key)).with_hint(hint))
         }
         _ => Ok(()),
     }

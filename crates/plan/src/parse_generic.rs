@@ -8,6 +8,7 @@ use bascule_cli_io::inputs::{self, Problem};
 use bascule_cli_io::limits::DOCUMENT_MAX_BYTES;
 
 use crate::catalog::VALIDATOR;
+use crate::catalog::pipes::FILTER_CRITERIA;
 use crate::catalog::schemas::SCHEMA;
 use crate::generic::Definition;
 use crate::parse::check_pattern;
@@ -54,6 +55,8 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
         } else if documents.iter().map(|it| it.0).chain(["EventPattern", "Policy"]).any(|key| key == entry.key) {
             // These can also be written as YAML mappings.
             entries.push(text(&entry.key, entry.read::<PatternText>()?.0));
+        } else if entry.key == FILTER_CRITERIA {
+            entries.push(with_pattern_texts(entry)?);
         } else {
             entries.push(entry.clone());
         }
@@ -73,6 +76,18 @@ fn resource(kind: &'static ResourceType, item: &Node, folder: &Path) -> Result<D
     let mut definition = Definition::new(kind, kind.operations.create.empty().decode_json(&settings)?, None);
     (definition.secrets, definition.files, definition.pin) = (secrets, files, pin);
     Ok(definition)
+}
+
+/// Turns each `Pattern` below this node that is written as a YAML mapping into JSON text.
+fn with_pattern_texts(node: &Node) -> Result<Node, Problem> {
+    let children = || node.children().iter().map(with_pattern_texts).collect::<Result<Vec<_>, _>>();
+    let value = match &node.value {
+        Value::Map(_) if node.key == "Pattern" => Value::Text(node.read::<PatternText>()?.0),
+        Value::Map(_) => Value::Map(children()?),
+        Value::List(_) => Value::List(children()?),
+        scalar => scalar.clone(),
+    };
+    Ok(Node { line: node.line, key: node.key.clone(), value })
 }
 
 /// Reads a validator's pinned version as a schema without a name, so that it has the same forms as one.

@@ -10,6 +10,7 @@ use bascule_api::v1::Warning;
 use bascule_cli_io::error::Error;
 
 use crate::catalog::RESOURCE_TYPES;
+use crate::catalog::pipes::PIPE;
 use crate::document::{BusDocument, ConnectionDocument, QueueDocument, RuleDocument};
 use crate::generic::Definition;
 use crate::message::FileMessage;
@@ -251,7 +252,7 @@ fn check_mutable(
     }
 }
 
-/// Adds the steps for queues, buses, connections, API destinations, rules and targets.
+/// Adds the steps for queues, buses, connections, API destinations, rules, targets and pipes.
 fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: PlanOptions) -> Result<(), Error> {
     for queue in in_redrive_order(&wanted.queues) {
         let before = live.queues.get(&queue.name).cloned();
@@ -277,6 +278,8 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         }
         push_step(steps, changes, StepResource::Connection(connection.clone()));
     }
+    // A pipe reads at once, and its bus would drop the records until the rules and targets exist.
+    let mut pipes = Vec::new();
     for it in RESOURCE_TYPES.iter().flat_map(|kind| wanted.generic.of(kind)) {
         let mut changes = changed_fields(live.generic.find(it).map(Definition::comparable).as_ref(), &it.comparable());
         check_mutable(it.kind.noun, &it.name, &changes, |key| it.kind.can_change(key))?;
@@ -289,7 +292,7 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         if let Some(changes) = changes.as_mut().filter(|_| renews) {
             changes.extend(it.secrets.iter().map(|(key, _)| (*key).to_owned()));
         }
-        push_step(steps, changes, StepResource::Generic(it.clone()));
+        push_step(if *it.kind == PIPE { &mut pipes } else { &mut *steps }, changes, StepResource::Generic(it.clone()));
     }
     for bus in wanted.buses.values() {
         let before = live.buses.get(&bus.name);
@@ -305,6 +308,7 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
             }
         }
     }
+    steps.append(&mut pipes);
     Ok(())
 }
 
@@ -389,8 +393,9 @@ fn surplus(wanted: &Setup, live: &Setup) -> Vec<StepResource> {
     let queues = in_redrive_order(&live.queues).into_iter().rev();
     let queues =
         queues.filter_map(|it| unwanted(wanted.queues.contains_key(&it.name), StepResource::Queue(it.clone())));
-    let mut all: Vec<StepResource> = targets.into_iter().chain(rules).collect();
-    all.extend(generic.chain(connections).chain(buses).chain(queues));
+    let (mut all, others): (Vec<StepResource>, Vec<StepResource>) =
+        generic.partition(|it| matches!(it, StepResource::Generic(it) if *it.kind == PIPE));
+    all.extend(targets.into_iter().chain(rules).chain(others).chain(connections).chain(buses).chain(queues));
     prune_section(&mut all, (&wanted.users, &live.users), StepResource::User);
     prune_section(&mut all, (&wanted.roles, &live.roles), StepResource::Role);
     prune_section(&mut all, (&wanted.policies, &live.policies), StepResource::Policy);

@@ -9,6 +9,7 @@ use bascule_model::arn::Scope;
 use bascule_policy::DocumentKind;
 
 use crate::catalog::log_settings::POLICY as LOG_POLICY;
+use crate::catalog::pipes::PIPE;
 use crate::catalog::schemas::SCHEMA;
 use crate::catalog::{ARCHIVE, LOG_GROUP, VALIDATOR, lower_size_limit, retention_days};
 use crate::document::{BusDocument, MESSAGE_RETENTION_SECONDS, QueueDocument};
@@ -293,8 +294,11 @@ impl Review<'_> {
     }
 }
 
-/// The hosts to which a destination sends its connection's credentials.
+/// The hosts to which a destination or pipe sends its connection's credentials.
 fn hosts(resource: &Definition) -> Vec<&str> {
+    if *resource.kind == PIPE {
+        return host(resource.text("Source")).into_iter().chain(resource.texts("AdditionalAddresses")).collect();
+    }
     host(resource.text("InvocationEndpoint")).into_iter().chain(resource.texts("Addresses")).collect()
 }
 

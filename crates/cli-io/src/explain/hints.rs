@@ -226,6 +226,7 @@ pub(super) fn not_found(kind: &str) -> &'static str {
         "schedule" => {
             "check the name and `--group` with `bascule schedule list`; it may also have run and deleted itself"
         }
+        "pipe" => "check the name with `bascule pipe list`; you may also lack permission to see it",
         "schedule group" => "check the name with `bascule schedule-group list`",
         "discoverer" => "check the id with `bascule discoverer list`; you may also lack permission to see it",
         "webhook source" => "check the name with `bascule webhook list`; you may also lack permission to see it",

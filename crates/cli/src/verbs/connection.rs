@@ -21,7 +21,7 @@ use crate::verbs::resource::{commands, one, report};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs};
 
 pub mod authorization;
-mod logins;
+pub(super) mod logins;
 mod policy;
 
 commands! {

@@ -25,8 +25,8 @@ use crate::verbs::{CliContext, CliOutcome, required_field};
 pub enum Verb {
     /// Convert AWS CLI output, or CloudFormation, SAM and CDK templates, and list what is left out.
     ///
-    /// Besides EventBridge's resources and queues, it converts log groups, log policies, log deliveries, schedules, and
-    /// the roles that trust `events.amazonaws.com` or `scheduler.amazonaws.com`. Registries, schemas and discoverers
+    /// Besides EventBridge's resources and queues, it converts log groups, log policies, log deliveries, schedules,
+    /// pipes, and the roles that trust the service `events`, `scheduler` or `pipes`. Registries, schemas and discoverers
     /// come only from templates. A policy loses an `Allow` that depends on an unsupported resource. Such a `Deny` stops
     /// the import. Secrets become `{Env: VARIABLE}`, but other values from `--parameter` are written in plain text.
     ///
@@ -41,6 +41,10 @@ pub enum Verb {
     /// `STACK-LOGICALID`, or `LOGICALID` if the stack's name is unknown. A log delivery is named after its logical ID.
     /// SAM's `EventBridgeRule`, `CloudWatchEvent` and `Schedule` events become rules, and `ScheduleV2` events become
     /// schedules.
+    ///
+    /// The event source mapping of a queue, and SAM's `SQS` event, become a pipe to the function, with a role named
+    /// `pipe-NAME`. The function then gets an array of messages, without `Records` around it. A pipe from self-managed
+    /// Kafka gets a connection of that name. Pipes and mappings with other sources are left out.
     ///
     /// An unquoted `yes`, `no`, `on` or `off` is a boolean only in conditions and boolean properties. Unlike in
     /// CloudFormation, it stays text elsewhere. In a pattern, `Ref` gives text, except after `numeric` and `exists`.

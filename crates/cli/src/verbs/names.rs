@@ -17,19 +17,28 @@ const ROLE: Form = ("iam", "role/");
 const LOG_GROUP: Form = ("logs", "log-group:");
 
 /// The fields that take a name, by the end of their full names.
-const FIELDS: [(&str, Form); 10] = [
+const FIELDS: [(&str, Form); 12] = [
     (".DeadLetterConfig.arn", QUEUE),
     (".dead_letter_target_arn", QUEUE),
     (".Target.role_arn", ROLE),
     (".ScheduleTarget.role_arn", ROLE),
     (".PutRuleRequest.role_arn", ROLE),
+    ("PipeRequest.role_arn", ROLE),
+    ("PipeRequest.dead_letter_queue_arn", QUEUE),
     (".connection_arn", ("events", "connection/")),
     (".schema_arn", ("schemas", "schema/")),
     (".log_group_arn", LOG_GROUP),
     (".delivery_source_arn", ("logs", "delivery-source:")),
     (".delivery_destination_arn", ("logs", "delivery-destination:")),
 ];
-const TARGET_FIELDS: [&str; 3] = [".Target.arn", ".ScheduleTarget.arn", ".ListRuleNamesByTargetRequest.target_arn"];
+const TARGET_FIELDS: [&str; 6] = [
+    ".Target.arn",
+    ".ScheduleTarget.arn",
+    ".ListRuleNamesByTargetRequest.target_arn",
+    "PipeRequest.source",
+    "PipeRequest.enrichment",
+    "PipeRequest.target",
+];
 /// A target is `KIND/NAME`, or the name of a queue.
 const TARGET_KINDS: [(&str, Form); 8] = [
     ("queue/", QUEUE),

@@ -181,6 +181,8 @@ fn changed(text: String, resource: Option<&Fields>, request: &Fields, response: 
     outcome.view.parts.extend(lines.into_iter().map(OutputBlock::Line));
     let (of_cluster, of_policy) = output::warning::in_response(response);
     let mut warnings = pattern::warnings(&request.text("event_pattern"));
+    let filters = request.messages_in("filter_criteria").into_iter().flat_map(|it| it.messages_in("filters"));
+    warnings.extend(filters.flat_map(|filter| pattern::warnings(&filter.text("pattern"))));
     warnings.extend(of_cluster.into_iter().chain(of_policy.into_iter().map(about_policy)));
     outcome.with_warnings(&warnings)
 }

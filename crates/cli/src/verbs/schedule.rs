@@ -268,7 +268,8 @@ async fn put(old: Option<Fields>, args: Change, ctx: &mut CliContext) -> Result<
     let (scope, target) = (names::own_scope(&client).await?, request.target.clone().unwrap_or_default());
     let source = &names::arn(&scope, "scheduler", &format!("schedule-group/{}", request.group_name));
     let dead_letter_queue = target.dead_letter_config.as_ref().map_or("", |it| &it.arn);
-    let purpose = Purpose { service: "scheduler", source, target: &target.arn, dead_letter_queue };
+    let purpose =
+        Purpose { service: "scheduler", source, target: &target.arn, dead_letter_queue, ..Default::default() };
     request.target.get_or_insert_default().role_arn = purpose.role_arn(&scope);
     // Mistakes must be found first. The role cannot be deleted again, since other schedules may use it by then.
     let dry_run = send(Fields::of(&request), &WriteArgs { validate_only: true, ..writing.clone() }).await;

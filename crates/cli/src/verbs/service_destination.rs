@@ -9,7 +9,7 @@ use bascule_plan::catalog;
 use crate::verbs::resource::commands;
 use crate::verbs::resource::flags::one_of;
 
-const MECHANISMS: [(&str, KafkaSaslMechanism); 3] = [
+pub(super) const MECHANISMS: [(&str, KafkaSaslMechanism); 3] = [
     ("PLAIN", KafkaSaslMechanism::Plain),
     ("SCRAM-SHA-256|SCRAM_SHA_256", KafkaSaslMechanism::ScramSha256),
     ("SCRAM-SHA-512|SCRAM_SHA_512", KafkaSaslMechanism::ScramSha512),
@@ -78,6 +78,6 @@ commands! {
 }
 
 /// Lists of brokers are often written with a space after each comma.
-fn trimmed(text: &str) -> Result<String, &'static str> {
+pub(super) fn trimmed(text: &str) -> Result<String, &'static str> {
     Some(text.trim().to_owned()).filter(|it| !it.is_empty()).ok_or("an address is empty")
 }

@@ -10,6 +10,7 @@ use bascule_policy::decide::Consent;
 use bascule_policy::request::{Principal, PrincipalKind, Resource, Value, Values};
 use bascule_policy::{DocumentKind, Layers, Policy, Request, decide};
 
+use crate::catalog::pipes::PIPE;
 use crate::catalog::schedules::SCHEDULE;
 use crate::catalog::{DESTINATION, RESOURCE_TYPES, regions};
 use crate::forecast::{Forecast, name_of};
@@ -20,6 +21,7 @@ use crate::references::{BUS, Named};
 use crate::resource::SetupSection;
 
 const EVENTS_SERVICE: &str = "events.amazonaws.com";
+const PIPES_SERVICE: &str = "pipes.amazonaws.com";
 const SCHEDULER_SERVICE: &str = "scheduler.amazonaws.com";
 
 /// The resources of a section once the creations and updates are applied.
@@ -47,9 +49,11 @@ impl Forecast<'_> {
                 .unusable_role(it.role_arn(), bus, rule)
                 .or_else(|| self.missing_destination(it.arn()))
                 .or_else(|| self.leaves_region(bus, it.arn())),
-            StepResource::Generic(it) => {
-                self.missing_dependency(it).or_else(|| self.duplicate(it)).or_else(|| self.unusable_schedule_role(it))
-            }
+            StepResource::Generic(it) => self
+                .missing_dependency(it)
+                .or_else(|| self.duplicate(it))
+                .or_else(|| self.unusable_schedule_role(it))
+                .or_else(|| self.unusable_pipe_role(it)),
             StepResource::Role(it) => self.wrong_path(&it.wanted.permissions_boundary),
             StepResource::User(it) => self.wrong_path(&it.wanted.permissions_boundary).or_else(|| {
                 it.wanted.identities.iter().find_map(|identity| {
@@ -73,9 +77,12 @@ impl Forecast<'_> {
         if is_region || !self.used_by(it).any(|named| self.is_created(&named)) {
             return None;
         }
-        // The target of a schedule need not exist yet.
-        let needed: Vec<Named> =
-            if *it.kind == SCHEDULE { Vec::from_iter(it.parent()) } else { self.used_by(it).collect() };
+        // The target of a schedule or pipe need not exist yet.
+        let needed: Vec<Named> = match it.kind {
+            kind if *kind == SCHEDULE => Vec::from_iter(it.parent()),
+            kind if *kind == PIPE => Vec::from_iter(self.named(it.text("ConnectionArn"))),
+            _ => self.used_by(it).collect(),
+        };
         let (title, name) = needed.into_iter().find(|named| self.is_known_to_be_missing(named))?;
         Some(format!("{title} `{name}` is neither in the folder nor in the cluster"))
     }
@@ -128,6 +135,20 @@ impl Forecast<'_> {
             let is_plain = !role.assume_role_policy_document.to_ascii_lowercase().contains("sourcearn");
             let is_refused = is_plain && !trusts(role, arn, (SCHEDULER_SERVICE, ""), home)?;
             is_refused.then(|| format!("the trust policy of role `{name}` does not let {SCHEDULER_SERVICE} assume it"))
+        })
+    }
+
+    fn unusable_pipe_role(&self, it: &Definition) -> Option<String> {
+        let arn = it.text("RoleArn");
+        let is_written = |named: &Named| *it.kind == PIPE && named.0 == "role" && self.done.contains_key(named);
+        let (_, name) = self.named(arn).filter(is_written)?;
+        let (home, role) = (self.home.as_ref()?, self.wanted.roles.as_ref()?.get(&name)?);
+        let pipe = format!("arn:{}:pipes:{}:{}:pipe/{}", home.partition(), home.region(), home.account(), it.name);
+        self.wrong_path(arn).or_else(|| {
+            let is_refused = !trusts(role, arn, (PIPES_SERVICE, &pipe), home)?;
+            is_refused.then(|| {
+                format!("the trust policy of role `{name}` does not let {PIPES_SERVICE} assume it for `{pipe}`")
+            })
         })
     }
 

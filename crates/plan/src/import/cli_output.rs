@@ -1,4 +1,4 @@
-//! Recognizes the output of `aws events`, `aws sqs` and `aws iam`, and merges what several commands say about one resource.
+//! Recognizes the output of the AWS CLI, and merges what several commands say about one resource.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,13 +10,13 @@ use bascule_cli_io::inputs::yaml::Node;
 
 use crate::import::report::{DifferenceKind, ImportReport};
 use crate::import::resource::{
-    ARCHIVE, AwsResource, BUS, CONNECTION, DESTINATION, MANAGED_POLICY, QUEUE, ROLE, ROLE_POLICY, RULE, SCHEDULE,
-    SourceLine, bus_name, last_segment, name_property,
+    ARCHIVE, AwsResource, BUS, CONNECTION, DESTINATION, MANAGED_POLICY, MAPPING, PIPE, QUEUE, ROLE, ROLE_POLICY, RULE,
+    SCHEDULE, SourceLine, bus_name, last_segment, name_property,
 };
 use crate::import::sources::SourceDocument;
 
 /// Keys of responses that hold a list of resources.
-const LISTS: [&str; 14] = [
+const LISTS: [&str; 16] = [
     "EventBuses",
     "Rules",
     "Connections",
@@ -25,6 +25,8 @@ const LISTS: [&str; 14] = [
     "Replays",
     "Endpoints",
     "EventSources",
+    "Pipes",
+    "EventSourceMappings",
     "QueueUrls",
     "Roles",
     "RoleDetailList",
@@ -34,11 +36,13 @@ const LISTS: [&str; 14] = [
 ];
 
 /// A key that identifies the type, the type, and the key with the name. The first match counts.
-const SIGNATURES: [(&str, &str, &str); 15] = [
+const SIGNATURES: [(&str, &str, &str); 17] = [
     ("ArchiveName", ARCHIVE, "ArchiveName"),
     ("ReplayName", "replay", "ReplayName"),
     ("RoutingConfig", "AWS::Events::Endpoint", "Name"),
     ("FlexibleTimeWindow", SCHEDULE, "Name"),
+    ("DesiredState", PIPE, "Name"),
+    ("UUID", MAPPING, "UUID"),
     ("UserName", "AWS::IAM::User", "UserName"),
     ("GroupName", "AWS::IAM::Group", "GroupName"),
     ("EventPattern", RULE, "Name"),
@@ -240,7 +244,7 @@ fn names_in_path<'a>(path: &'a Path, words: &[&str]) -> Vec<&'a str> {
 
 /// Recognizes a resource, and moves its ARN and name to the same members as in a template.
 fn identify(value: &mut Value) -> Option<ResourceKey> {
-    let arn = ["Arn", "QueueArn", "ArchiveArn", "ApiDestinationArn", "ConnectionArn"]
+    let arn = ["Arn", "QueueArn", "ArchiveArn", "ApiDestinationArn", "ConnectionArn", "EventSourceMappingArn"]
         .iter()
         .find_map(|key| value[key].as_str())
         .map(str::to_owned);

@@ -31,7 +31,9 @@ use crate::{Setup, parse, secret};
 mod connections;
 mod events;
 mod log_settings;
+mod mappings;
 mod outside;
+mod pipes;
 mod policies;
 mod queues;
 mod roles;
@@ -41,7 +43,7 @@ mod schemas;
 type Conversion = fn(&mut Converter<'_>, &mut Properties) -> Converted<()>;
 
 /// The supported types, each after those that it refers to.
-const CONVERSIONS: [(&str, Conversion); 24] = [
+const CONVERSIONS: [(&str, Conversion); 26] = [
     (resource::ROLE, roles::role),
     (resource::ROLE_POLICY, roles::inline_policy),
     (resource::INLINE_POLICY, roles::inline_policy),
@@ -66,10 +68,12 @@ const CONVERSIONS: [(&str, Conversion); 24] = [
     (resource::LOG_SOURCE, log_settings::source),
     (resource::LOG_DESTINATION, log_settings::destination),
     (resource::LOG_DELIVERY, log_settings::delivery),
+    (resource::PIPE, pipes::pipe),
+    (resource::MAPPING, mappings::mapping),
 ];
 
 /// Members of responses that AWS sets itself.
-const STATUS_MEMBERS: [&str; 22] = [
+const STATUS_MEMBERS: [&str; 23] = [
     "Arn",
     "ApiDestinationArn",
     "ApiDestinationState",
@@ -78,6 +82,7 @@ const STATUS_MEMBERS: [&str; 22] = [
     "CreatedBy",
     "CreatedTimestamp",
     "CreationTime",
+    "CurrentState",
     "DefaultVersionId",
     "InstanceProfileList",
     "IsAttachable",
@@ -95,7 +100,8 @@ const STATUS_MEMBERS: [&str; 22] = [
 ];
 
 /// The keys of the folder format that hold JSON, in which text, numbers and booleans differ.
-const JSON_KEYS: [&str; 5] = ["AssumeRolePolicyDocument", "Content", "EventPattern", "Policy", "PolicyDocument"];
+const JSON_KEYS: [&str; 6] =
+    ["AssumeRolePolicyDocument", "Content", "EventPattern", "Pattern", "Policy", "PolicyDocument"];
 
 /// Whether resources of this type are converted.
 pub fn is_supported(kind: &str) -> bool {

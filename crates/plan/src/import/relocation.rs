@@ -11,6 +11,7 @@ use crate::import::ImportOptions;
 use crate::import::resource::AwsResource;
 
 /// Where the resources come from, and where they go.
+#[derive(Clone)]
 pub struct Relocation {
     pub source_account: String,
     pub source_region: String,
@@ -41,13 +42,19 @@ impl Relocation {
             }
         }
         let destination = options.destination.clone();
-        let queues = resources.iter().filter(|it| it.kind == super::resource::QUEUE);
         Ok(Self {
-            queues: queues.filter_map(|it| Some(it.properties["QueueName"].as_str()?.to_owned())).collect(),
+            queues: BTreeSet::new(),
             source_account: account.unwrap_or_else(|| destination.account().to_string()),
             source_region: region.unwrap_or_else(|| destination.region().to_owned()),
             destination,
         })
+    }
+
+    /// Returns a copy that knows which queues are imported, so that their ARNs do not stay in AWS.
+    pub fn with_queues(&self, resources: &[AwsResource]) -> Self {
+        let queues = resources.iter().filter(|it| it.kind == super::resource::QUEUE);
+        let queues = queues.filter_map(|it| Some(it.properties["QueueName"].as_str()?.to_owned())).collect();
+        Self { queues, ..self.clone() }
     }
 
     fn account(&self, text: &str) -> String {
@@ -84,7 +91,7 @@ impl Relocation {
         let [
             "arn",
             _,
-            service @ ("events" | "sqs" | "logs" | "scheduler" | "schemas" | "iam" | "sts" | "*"),
+            service @ ("events" | "sqs" | "logs" | "pipes" | "scheduler" | "schemas" | "iam" | "sts" | "*"),
             region,
             account,
             resource,

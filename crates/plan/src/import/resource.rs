@@ -23,6 +23,8 @@ pub const SCHEMA: &str = "AWS::EventSchemas::Schema";
 pub const DISCOVERER: &str = "AWS::EventSchemas::Discoverer";
 pub const SCHEDULE: &str = "AWS::Scheduler::Schedule";
 pub const SCHEDULE_GROUP: &str = "AWS::Scheduler::ScheduleGroup";
+pub const PIPE: &str = "AWS::Pipes::Pipe";
+pub const MAPPING: &str = "AWS::Lambda::EventSourceMapping";
 pub const QUEUE: &str = "AWS::SQS::Queue";
 pub const QUEUE_POLICY: &str = "AWS::SQS::QueuePolicy";
 pub const QUEUE_INLINE_POLICY: &str = "AWS::SQS::QueueInlinePolicy";
@@ -40,6 +42,8 @@ pub fn name_property(kind: &str) -> Option<&'static str> {
         LOG_POLICY => Some("PolicyName"),
         LOG_DELIVERY => Some("DeliveryId"),
         SCHEDULE | SCHEDULE_GROUP => Some("Name"),
+        PIPE => Some("Name"),
+        MAPPING => Some("UUID"),
         ARCHIVE => Some("ArchiveName"),
         REGISTRY => Some("RegistryName"),
         SCHEMA => Some("SchemaName"),

@@ -4,6 +4,7 @@ use bascule_model::name::AccountId;
 
 use super::*;
 
+mod pipes;
 mod unnamed;
 
 /// The files and the report as one text, or the error.
@@ -237,7 +238,7 @@ fn targets_are_rewritten_or_reported() {
     for (target, expected) in [
         ("Arn: !GetAtt Queue.Arn", "arn:aws:sqs:us-east-1:000000000001:Queue"),
         ("Arn: !GetAtt Queue.Arn, SqsParameters: {MessageGroupId: a}", "MessageGroupId: a"),
-        ("Arn: !GetAtt Fifo.Arn", "Fifo.fifo"),
+        ("Arn: !GetAtt Fifo.Arn", "Arn: arn:aws:sqs:us-east-1:000000000001:Fifo.fifo"),
         ("Arn: !Ref Topic", "note: It: no target is left"),
         ("Arn: !Ref Queue", "error: expected an ARN"),
         ("Arn: 'arn:aws:ecs:eu-west-1:111122223333:cluster/c'", "target `t`: Bascule has no equivalent"),

@@ -144,7 +144,7 @@ impl Logins {
 }
 
 /// Reads the PEM blocks whose label ends in `label`, so that one file can hold both a certificate and its key.
-fn blocks(inputs: &mut Inputs, flag: &'static str, file: &Path, label: &str) -> Result<String, Error> {
+pub(crate) fn blocks(inputs: &mut Inputs, flag: &'static str, file: &Path, label: &str) -> Result<String, Error> {
     let (text, end) = (inputs.pem(flag, file)?, format!("{label}-----\n"));
     let found: String = pem::blocks(&text).into_iter().filter(|block| block.ends_with(&end)).collect();
     let problem = if found.is_empty() {

@@ -14,6 +14,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::output::history;
 
+use crate::verbs::pipe::held;
 use crate::verbs::{CliContext, CliOutcome};
 
 /// The buses that are asked at once. A node that is down delays each answer by seconds.
@@ -24,7 +25,7 @@ pub(super) const CALL_MIN_MS: u64 = 30_000;
 /// The event to explain.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Event id, as printed by `bascule event put` or `bascule event search`
+    /// Event id, as printed by `bascule event put` or `bascule event search`, or the name of a pipe's failing record
     #[arg(value_name = "ID")]
     id: String,
     /// Name or ARN of the bus [default: every bus whose history you may read]
@@ -36,6 +37,9 @@ pub struct ExplainArgs {
     /// Explain only this rule, however far it was from matching
     #[arg(long, value_name = "NAME")]
     rule: Option<String>,
+    /// Look only among the failing records of this pipe [default: the pipes are asked if the history lacks the event]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["bus", "rule", "schedule_group"])]
+    pipe: Option<String>,
 }
 
 /// Runs the subcommand.
@@ -44,6 +48,11 @@ pub struct ExplainArgs {
 /// Fails if the input is invalid, or no bus gives an answer.
 pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?.with_min_timeout(CALL_MIN_MS);
+    // An id from a file or a clipboard often has a line end.
+    let id = args.id.trim();
+    if let Some(pipe) = args.pipe {
+        return held::in_one(&client, pipe, id).await;
+    }
     let mut notes = Vec::new();
     let named = args.bus.or(args.schedule_group.as_deref().map(history::of_group));
     let may_be_run = named.is_none() && args.rule.is_none();
@@ -59,14 +68,21 @@ pub async fn run(args: ExplainArgs, ctx: &mut CliContext) -> Result<CliOutcome, 
             listed => listed?,
         },
     };
-    // An id from a file or a clipboard often has a line end.
-    let id = args.id.trim();
-    let answers = ask(&client, id, &args.rule.unwrap_or_default(), &buses, &mut notes).await?;
+    let answers = match ask(&client, id, &args.rule.unwrap_or_default(), &buses, &mut notes).await {
+        // The name of a record need not look like an event id, and the caller may have rights only on pipes.
+        Err(error) if matches!(refusal(&error), Some(Reason::ValidationFailed | Reason::AccessDenied)) => {
+            return held::in_any(&client, id, &mut notes).await.ok_or(error);
+        }
+        answers => answers?,
+    };
     let (mut found, unknown): (Vec<_>, Vec<_>) = answers.into_iter().partition(|it| !it.arrivals.is_empty());
     if found.is_empty() && may_be_run {
         found = runs(&client, id, &mut notes).await;
     }
     if found.is_empty() {
+        if let Some(outcome) = held::in_any(&client, id, &mut notes).await {
+            return Ok(outcome);
+        }
         let least_sure = unknown.iter().max_by_key(|it| reason(it) == DiagnosisReason::HistoryIncomplete);
         let view = history::not_found(id, least_sure, &unknown, &notes);
         return Ok(CliOutcome { exit: Exit::Negative, ..CliOutcome::done(view) });

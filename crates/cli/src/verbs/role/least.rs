@@ -1,4 +1,4 @@
-//! Creates the role that lets one rule or schedule group invoke one target, and nothing else.
+//! Creates the role that lets one rule, schedule group or pipe reach what it names, and nothing else.
 
 use std::time::Duration;
 
@@ -10,19 +10,26 @@ use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
 use bascule_model::arn::{Arn, Scope};
 use bascule_model::id;
+use bascule_plan::catalog::pipes::QUEUE_ACTIONS;
+use bascule_policy::analysis::USE_CONNECTION;
 
 use crate::verbs::names;
 
 /// What a role is for.
+#[derive(Default)]
 pub struct Purpose<'a> {
-    /// `events` or `scheduler`.
+    /// `events`, `scheduler` or `pipes`.
     pub service: &'static str,
-    /// The ARN of the rule or the schedule group.
+    /// The ARN of the rule, the schedule group or the pipe.
     pub source: &'a str,
     /// The ARN of the target.
     pub target: &'a str,
     /// The ARN of a queue that the role also sends to, or empty.
     pub dead_letter_queue: &'a str,
+    /// The ARN of a pipe's enrichment, or empty.
+    pub enrichment: &'a str,
+    /// The ARN of the queue that a pipe reads, or of the connection to its source, or empty.
+    pub reads: &'a str,
 }
 
 /// A role for a [`Purpose`].
@@ -36,7 +43,12 @@ pub struct LeastRole {
 impl Purpose<'_> {
     /// The same purpose always has the same name, so many schedules share one role.
     fn role_name(&self) -> String {
-        let hash = id::hash("least role", &[self.source, self.target, self.dead_letter_queue].map(str::as_bytes));
+        let mut parts = vec![self.source, self.target, self.dead_letter_queue];
+        // The roles of rules and schedules must keep their names.
+        if !self.reads.is_empty() {
+            parts.extend([self.enrichment, self.reads]);
+        }
+        let hash = id::hash("least role", &Vec::from_iter(parts.into_iter().map(str::as_bytes)));
         let last = self.target.rsplit([':', '/']).next().unwrap_or_default();
         let target: String = last.chars().filter(|it| it.is_ascii_alphanumeric() || ".-_".contains(*it)).collect();
         format!("{}-{target:.36}-{:016x}", self.service, u128::from_be_bytes(hash) >> 64)
@@ -59,9 +71,10 @@ impl Purpose<'_> {
     }
 
     fn policy(&self) -> Result<Value, Error> {
-        let arns = [self.target, self.dead_letter_queue].into_iter().filter(|arn| !arn.is_empty());
-        let statements = arns.map(|arn| {
-            statement(arn).ok_or_else(|| {
+        let called = [self.target, self.dead_letter_queue, self.enrichment].map(|arn| (arn, statement(arn)));
+        let all = called.into_iter().chain([(self.reads, read_statement(self.reads))]);
+        let statements = all.filter(|(arn, _)| !arn.is_empty()).map(|(arn, statement)| {
+            statement.ok_or_else(|| {
                 let problem = format!("it does not know what `{arn:.200}` needs; create a role, and give `--role-arn`");
                 Error::Argument { flag: "--create-role", problem }
             })
@@ -135,6 +148,13 @@ async fn check_same(client: &ApiClient, name: &str, trust: &Value, policy: &Valu
 
 fn document(statements: &[Value]) -> Value {
     json!({"Version": "2012-10-17", "Statement": statements})
+}
+
+/// Allows a pipe to read the queue with this ARN, or to log in with the connection.
+fn read_statement(text: &str) -> Option<Value> {
+    let arn = Arn::parse("Arn", text).ok().filter(|_| !text.contains(['*', '?', '$']))?.canonical();
+    let actions = if arn.service() == "sqs" { json!(QUEUE_ACTIONS) } else { json!(USE_CONNECTION) };
+    Some(json!({"Effect": "Allow", "Action": actions, "Resource": [arn.to_string()]}))
 }
 
 /// Allows what a delivery to this ARN needs.

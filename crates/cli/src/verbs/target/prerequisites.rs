@@ -83,7 +83,7 @@ impl Created {
             if creates_role {
                 // A rule's dead letters are sent by the service, not by the role.
                 let purpose =
-                    Purpose { service: "events", source: &rule.arn, target: &target.arn, dead_letter_queue: "" };
+                    Purpose { service: "events", source: &rule.arn, target: &target.arn, ..Default::default() };
                 target.role_arn.clone_from(&self.role.insert(purpose.create(client, &scope).await?).arn);
             }
         }

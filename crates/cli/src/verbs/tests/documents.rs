@@ -17,8 +17,16 @@ use crate::args::CliArgs;
 const MARK: &str = "marked";
 
 /// Arguments that take any text. A plain path is that text.
-const FREE_TEXT: [&str; 4] =
-    ["queue send --body", "schedule create --input", "schedule update --input", "target put --input-template"];
+const FREE_TEXT: [&str; 8] = [
+    "pipe create --enrichment-input-template",
+    "pipe create --input-template",
+    "pipe update --enrichment-input-template",
+    "pipe update --input-template",
+    "queue send --body",
+    "schedule create --input",
+    "schedule update --input",
+    "target put --input-template",
+];
 
 /// Arguments that name files, but not documents: secrets, keys, certificates, and files of this program or of a node.
 const NOT_DOCUMENTS: [&str; 12] = [
@@ -45,6 +53,9 @@ const NEEDS: &[(&str, &str)] = &[
     ("pattern test --event", r#"--pattern {"a":[1]}"#),
     ("pattern test --events", r#"--pattern {"a":[1]}"#),
     ("pattern test --pattern", "--event {}"),
+    ("pipe create --enrichment-input-template", "a --source arn:a --target arn:b --role-arn arn:r"),
+    ("pipe create --filter", "a --source arn:a --target arn:b --role-arn arn:r"),
+    ("pipe create --input-template", "a --source arn:a --target arn:b --role-arn arn:r"),
     ("policy version create --document", "arn:aws:iam::000000000000:policy/a"),
     ("region link accept --pattern", "token"),
     ("schedule create --input", "a --expression e --target-arn arn:a --role-arn arn:r"),
@@ -121,7 +132,7 @@ fn takes_json(arg: &Arg) -> bool {
 
 fn document(name: &str) -> &'static str {
     match name.rsplit(' ').next().unwrap_or_default() {
-        "--pattern" => "{\r\n\"source\":[\"marked\"]}",
+        "--pattern" | "--filter" => "{\r\n\"source\":[\"marked\"]}",
         "--file" if name.starts_with("target") => "[\r\n{\"Id\":\"marked\",\"Arn\":\"arn:a\"}]",
         "--file" => "{\"Source\":\"marked\",\r\n\"DetailType\":\"t\",\"Detail\":{}}",
         "--event" | "--events" => "{\"source\":\"marked\",\r\n\"detail-type\":\"t\",\"detail\":{}}",

@@ -7,18 +7,18 @@ use serde_json::{Value, json};
 use bascule_model::arn::Arn;
 use bascule_policy::analysis::USE_CONNECTION;
 
-use crate::catalog::schedules;
+use crate::catalog::{pipes, schedules};
 use crate::import::convert::{Converter, connections};
-use crate::import::resource::{Converted, RULE, SCHEDULE, invalid};
+use crate::import::resource::{Converted, MAPPING, PIPE, RULE, SCHEDULE, invalid};
 use crate::import::{INVENTED_ACCOUNT, ImportOptions};
 
 /// With more rules, a list of their ARNs could exceed the size of a policy.
 const LISTED_RULES_LIMIT_COUNT: usize = 25;
 
-/// The rules and schedules that have targets in one AWS account and region.
+/// The rules, schedules and pipes that have targets in one AWS account and region.
 #[derive(Default)]
 struct Users {
-    /// Each as `BUS/RULE` or `GROUP/SCHEDULE`.
+    /// Each as `BUS/RULE`, `GROUP/SCHEDULE` or `PIPE`.
     all: BTreeSet<String>,
     /// The ARNs of those that have such a target without a role.
     without_role: BTreeSet<String>,
@@ -39,11 +39,12 @@ fn users(converter: &Converter<'_>) -> BTreeMap<(String, String), Users> {
             users.all.insert(path);
         }
     }
-    for schedule in converter.setup.generic.of(&schedules::SCHEDULE) {
-        let outside = schedule.references().filter(|arn| converter.relocation.stays_in_aws(arn));
+    let generic = &converter.setup.generic;
+    for user in generic.of(&schedules::SCHEDULE).chain(generic.of(&pipes::PIPE)) {
+        let outside = user.references().filter(|arn| converter.relocation.stays_in_aws(arn));
         for scope in outside.filter_map(|arn| Arn::parse("Arn", arn).ok()?.scope()) {
             let users = found.entry((scope.account().to_string(), scope.region().to_owned())).or_default();
-            users.all.insert(schedule.name.clone());
+            users.all.insert(user.name.clone());
         }
     }
     found
@@ -53,7 +54,9 @@ pub(super) fn add_connections(converter: &mut Converter<'_>, options: &ImportOpt
     for ((account, region), users) in users(converter) {
         let name = format!("aws-{account}-{region}");
         let origin = users.all.iter().find_map(|user| {
-            [RULE, SCHEDULE].into_iter().find_map(|kind| converter.defined.get(&(kind.to_owned(), user.clone())))
+            [RULE, SCHEDULE, PIPE, MAPPING]
+                .into_iter()
+                .find_map(|kind| converter.defined.get(&(kind.to_owned(), user.clone())))
         });
         converter.origin = origin.cloned().unwrap_or_default();
         converter.subject.clone_from(&name);

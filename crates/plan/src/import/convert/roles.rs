@@ -1,4 +1,4 @@
-//! Converts the IAM roles that rules and schedules can use, and their policies.
+//! Converts the IAM roles that rules, schedules and pipes can use, and their policies.
 
 use bascule_api::iam::v1::{InlinePolicy, Role};
 use bascule_policy::DocumentKind;
@@ -19,8 +19,8 @@ pub(super) fn role(converter: &mut Converter<'_>, properties: &mut Properties) -
     let trust = properties.nested("AssumeRolePolicyDocument")?.unwrap_or_default().0;
     let trust = json!(trust);
     let text = trust.to_string();
-    if !["events", "scheduler"].iter().any(|service| text.contains(&format!("\"{service}.amazonaws.com\""))) {
-        return unsupported("only roles that trust events.amazonaws.com or scheduler.amazonaws.com are imported");
+    if !["events", "scheduler", "pipes"].iter().any(|service| text.contains(&format!("\"{service}.amazonaws.com\""))) {
+        return unsupported("only roles that trust the service `events`, `scheduler` or `pipes` are imported");
     }
     let Some(trust) = policies::document(converter, DocumentKind::Trust, trust)? else {
         return unsupported("no statement of its trust policy is left");

@@ -6,9 +6,9 @@ use bascule_cli_io::inputs::yaml::Node;
 use bascule_cli_io::limits::{IMPORT_ARCHIVE_NAME_MAX_BYTES, IMPORT_NAME_MAX_BYTES};
 
 use crate::import::resource::{
-    ARCHIVE, BUS, CONNECTION, Converted, DESTINATION, LOG_DESTINATION, LOG_GROUP, LOG_SOURCE, MANAGED_POLICY, QUEUE,
-    REGISTRY, ROLE, RULE, SCHEDULE, SCHEDULE_GROUP, SCHEMA, boolean, bus_name, invalid, last_segment, name_property,
-    to_text, unsupported,
+    ARCHIVE, BUS, CONNECTION, Converted, DESTINATION, LOG_DESTINATION, LOG_GROUP, LOG_SOURCE, MANAGED_POLICY, PIPE,
+    QUEUE, REGISTRY, ROLE, RULE, SCHEDULE, SCHEDULE_GROUP, SCHEMA, boolean, bus_name, invalid, last_segment,
+    name_property, to_text, unsupported,
 };
 use crate::import::template::TemplateEvaluator;
 
@@ -176,6 +176,7 @@ impl<'a> TemplateEvaluator<'a> {
                 arn("scheduler", &format!("schedule/{}/", last_segment(&property("GroupName", "default")?)))
             }
             (SCHEDULE_GROUP, "Arn") => arn("scheduler", "schedule-group/"),
+            (PIPE, "Arn") => arn("pipes", "pipe/"),
             (QUEUE, "Arn") => arn("sqs", ""),
             (QUEUE, "Ref" | "QueueUrl") => format!("https://sqs.{region}.amazonaws.com/{account}/{name}"),
             (LOG_GROUP, "Arn") => arn("logs", "log-group:") + ":*",

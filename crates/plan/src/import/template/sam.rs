@@ -1,10 +1,10 @@
-//! Expands the event sources of SAM functions and state machines into rules and schedules.
+//! Expands the event sources of SAM functions and state machines into rules, schedules and event source mappings.
 
 use serde_json::{Value, json};
 
 use bascule_cli_io::inputs::yaml::Node;
 
-use crate::import::resource::{AwsResource, Converted, Obstacle, Properties, QUEUE, ROLE, RULE, SCHEDULE};
+use crate::import::resource::{AwsResource, Converted, MAPPING, Obstacle, Properties, QUEUE, ROLE, RULE, SCHEDULE};
 use crate::import::template::TemplateEvaluator;
 
 impl TemplateEvaluator<'_> {
@@ -31,15 +31,21 @@ impl TemplateEvaluator<'_> {
         }
     }
 
-    /// The rule or schedule for one entry of `Events`, and the dead-letter queue and role that SAM would create.
+    /// The rule, schedule or mapping for one entry of `Events`, and the dead-letter queue and role that SAM would create.
     pub(super) fn sam_event(self, function: &str, event: &Node) -> Converted<Vec<AwsResource>> {
         let id = format!("{function}{}", event.key);
         let kind = event.get("Type").and_then(Node::scalar).unwrap_or_default();
-        if !matches!(kind, "EventBridgeRule" | "CloudWatchEvent" | "Schedule" | "ScheduleV2") {
+        if !matches!(kind, "EventBridgeRule" | "CloudWatchEvent" | "Schedule" | "ScheduleV2" | "SQS") {
             return Ok(vec![self.resource(&format!("SAM event source {kind}"), &id, event, json!({}))]);
         }
         let mut rule =
             Properties::new("Properties", event.get("Properties").map(|it| self.lazy(it)).unwrap_or_default())?;
+        if kind == "SQS" {
+            let target = self.sam_target(function).unwrap_or_else(Obstacle::into_placeholder);
+            let named = [("EventSourceArn".to_owned(), rule.take("Queue")), ("FunctionName".to_owned(), target)];
+            rule.0.extend(named);
+            return Ok(vec![self.resource(MAPPING, &id, event, Value::Object(rule.0))]);
+        }
         let mut resources = Vec::new();
         let mut target = rule.extract(&["Input", "InputPath", "InputTransformer", "RetryPolicy", "DeadLetterConfig"]);
         target["Arn"] = self.sam_target(function).unwrap_or_else(Obstacle::into_placeholder);
