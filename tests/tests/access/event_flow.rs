@@ -364,6 +364,99 @@ fn references() -> Vec<Row> {
     ]
 }
 
+/// What creating or changing a pipe needs besides its own action.
+const PIPING: &str = "iam:PassRole sqs:ReceiveMessage sqs:DeleteMessage bascule:UseConnection";
+
+fn pipe(name: &str, from: &str, to: &str) -> v1::CreatePipeRequest {
+    v1::CreatePipeRequest {
+        name: text(name),
+        role_arn: arn("iam:role/sender"),
+        source: arn(from),
+        target: arn(to),
+        desired_state: v1::PipeState::Stopped.into(),
+        ..Default::default()
+    }
+}
+
+fn create_pipe(request: &v1::CreatePipeRequest) -> Call {
+    Call("CreatePipeRequest", request.encode_to_vec().into())
+}
+
+fn pipe_settings() -> Vec<Row> {
+    let (read, send, role) =
+        (("sqs:ReceiveMessage", "sqs:jobs"), ("sqs:SendMessage", "sqs:mine"), ("iam:PassRole", "iam:role/sender"));
+    let new = |name, from, to| create_pipe(&pipe(name, from, to));
+    let (start, stop) = (|| call!(v1::StartPipeRequest { name: "a" }), || call!(v1::StopPipeRequest { name: "a" }));
+    vec![
+        Given(call!(v1::CreateQueueRequest { name: "jobs" })),
+        Given(call!(v1::CreateQueueRequest { name: "keyed", kms_key_identifier: "k" })),
+        NoDeny(send, PIPING, new("a", "sqs:jobs", "sqs:mine")),
+        NoDeny(("events:PutEvents", BUS), PIPING, new("b", "sqs:jobs", BUS)),
+        NoDeny(("kms:GenerateDataKey", KEY.1), PIPING, new("c", "sqs:jobs", "sqs:keyed")),
+        NoDeny(KEY, "iam:PassRole sqs:* kms:Decrypt", new("d", "sqs:keyed", "sqs:mine")),
+        NoDeny(read, "", start()),
+        Free(read, stop()),
+        NoDeny(send, "", start()),
+        NoDeny(send, "", stop()),
+        NoDeny(role, "", start()),
+        NoDeny(role, "", stop()),
+        Free(read, call!(v1::UpdatePipeRequest { name: "a", description: text("d") })),
+        NoDeny(send, PIPING, call!(v1::UpdatePipeRequest { name: "a", target: arn(BUS) })),
+        NoDeny(role, PIPING, call!(v1::UpdatePipeRequest { name: "a", role_arn: arn("iam:role/other") })),
+        NoDeny(("events:PutEvents", BUS), "", call!(v1::DeletePipeRequest { name: "a" })),
+    ]
+}
+
+/// What a pipe sends to is changed, or is created under a name that the pipe has already.
+fn pipe_receivers() -> Vec<Row> {
+    let (read, connect) = (("sqs:ReceiveMessage", "sqs:jobs"), ("bascule:UseConnection", "events:connection/db"));
+    let login = |method| v1::ConnectionAuthorization { method: Some(method), ..Default::default() };
+    let connection = |name: &str| {
+        call!(v1::CreateConnectionRequest { name: name, authorization: login(Method::None(Default::default())) })
+    };
+    let destination = |name: &str| {
+        call!(v1::CreateApiDestinationRequest {
+            name: name,
+            connection_arn: arn("events:connection/c"),
+            invocation_endpoint: URL,
+            http_method: v1::HttpMethod::Post
+        })
+    };
+    let point = |name: &str, path: &str| {
+        call!(v1::UpdateApiDestinationRequest { name: name, invocation_endpoint: format!("{URL}{path}") })
+    };
+    let outbox = v1::CreatePipeRequest {
+        source: text("postgres://127.0.0.1:9/shop"),
+        connection_arn: arn(connect.1),
+        enrichment: arn("events:api-destination/e"),
+        dead_letter_queue_arn: arn("sqs:failed"),
+        ..pipe("outbox", "sqs:unused", "sqs:mine")
+    };
+    let create = "events:CreateApiDestination";
+    let role_token = Method::RoleToken(v1::RoleTokenAuthorization { audience: text("shop") });
+    vec![
+        Given(connection("c")),
+        Given(connection("db")),
+        Given(destination("d")),
+        Given(destination("e")),
+        Given(create_pipe(&pipe("hook", "sqs:jobs", "events:api-destination/d"))),
+        Free(read, point("d", "")),
+        Strict(read, create, point("d", "a")),
+        // The right to change the pipe does not let a caller choose where its records go.
+        Strict(read, "events:CreateApiDestination pipes:*", point("d", "b")),
+        Given(create_pipe(&pipe("early", "sqs:jobs", "sqs:later"))),
+        Strict(read, "", call!(v1::CreateQueueRequest { name: "later" })),
+        NoDeny(("events:InvokeApiDestination", "events:api-destination/e"), PIPING, create_pipe(&outbox)),
+        NoDeny(connect, "", call!(v1::StartPipeRequest { name: "outbox", validate_only: true })),
+        Strict(connect, create, point("e", "a")),
+        Strict(connect, "", call!(v1::CreateQueueRequest { name: "failed" })),
+        NoDeny(read, "", call!(v1::UpdateConnectionRequest { name: "c", authorization: login(signing()) })),
+        // The destination then gets tokens of the pipe's role.
+        Given(call!(v1::UpdateConnectionRequest { name: "c", authorization: login(role_token) })),
+        NoDeny(("iam:PassRole", "iam:role/sender"), "events:* iam:PassRole sqs:ReceiveMessage", point("d", "c")),
+    ]
+}
+
 /// The copies that a bus keeps, and the fields whose check is derived from their mark.
 fn copies_and_fields() -> Vec<Row> {
     let day = 86_400_u32;
@@ -446,7 +539,7 @@ impl Fixture {
             operator.rule(bus, "r", PATTERN).await?;
         }
         operator.queue("mine").await?;
-        let services = trust(r#"{"Service":["events.amazonaws.com","scheduler.amazonaws.com"]}"#);
+        let services = trust(r#"{"Service":["events.amazonaws.com","scheduler.amazonaws.com","pipes.amazonaws.com"]}"#);
         for role in ["sender", "other"] {
             operator.role(role, &services, &document(&[("Allow", "*", "*")])).await?;
         }
@@ -526,6 +619,35 @@ async fn changing_a_resource_needs_rights_on_its_senders_and_references() -> Out
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deny_covers_copies_and_the_fields_that_reveal_or_discard() -> Outcome {
     check([copies_and_fields()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deny_on_a_part_of_a_pipe_refuses_calls_that_affect_it() -> Outcome {
+    check([pipe_settings(), pipe_receivers()]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_for_a_pipe_is_passed_to_the_service_of_pipes() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let it = Fixture::of(&daemon).await?;
+    it.operator.queue("jobs").await?;
+    let create = create_pipe(&pipe("p", "sqs:jobs", "sqs:mine"));
+    for (service, name, is_allowed) in [("events", "p", false), ("pipes", "other", false), ("pipes", "p", true)] {
+        let keys = serde_json::json!({
+            "iam:PassedToService": format!("{service}.amazonaws.com"),
+            "iam:AssociatedResourceArn": arn(&format!("pipes:pipe/{name}")),
+        });
+        let policy = serde_json::json!({"Version": "2012-10-17", "Statement": [
+            {"Effect": "Allow", "Action": ["pipes:CreatePipe", "sqs:*"], "Resource": "*"},
+            {"Effect": "Allow", "Action": "iam:PassRole", "Resource": "*", "Condition": {"StringEquals": keys}},
+        ]});
+        it.operator.allow("editor", &policy.to_string()).await?;
+        match is_allowed {
+            true => it.admitted(&create).await?,
+            false => it.refused(&create, ("iam:PassRole", "iam:role/sender")).await?,
+        }
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -33,6 +33,7 @@ mod log_settings;
 mod nodes;
 mod other_region;
 mod partners;
+mod pipes;
 mod policies;
 mod queues;
 mod recorded;
@@ -452,6 +453,14 @@ async fn schedule_permissions() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn pipe_permissions() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    pipes::set_up(principals.operator()).await?;
+    Probe::of(&principals).await?.walk(&pipes::rows()).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn alarm_permissions() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     Probe::of(&TestPrincipals::of(&daemon).await?).await?.walk(&alarms::rows()).await
@@ -532,6 +541,7 @@ fn table() -> Vec<Row> {
         regions::rows(),
         partners::rows(),
         schedules::rows(),
+        pipes::rows(),
         schemas::rows(),
         validators::rows(),
         webhooks::rows(),

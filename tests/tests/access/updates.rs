@@ -263,6 +263,34 @@ fn service_destination() -> Row {
     }
 }
 
+/// The pipes are stopped, so nothing connects to the database.
+fn pipes() -> Vec<Row> {
+    let row = |name: &str, source: String, connection: String, needs| Row {
+        create: vec![call!(
+            CreatePipe,
+            v1::CreatePipeRequest {
+                name: name,
+                source: source,
+                connection_arn: connection,
+                role_arn: arn("iam", "role/target"),
+                target: arn("sqs", "letters"),
+                desired_state: v1::PipeState::Stopped
+            }
+        )],
+        needs,
+        updates: vec![
+            call!(UpdatePipe, v1::UpdatePipeRequest { name: name, target: arn("events", "event-bus/default") }),
+            call!(UpdatePipe, v1::UpdatePipeRequest { name: name, input_template: text("{}") }),
+            call!(UpdatePipe, v1::UpdatePipeRequest { name: name, filter_criteria: v1::PipeFilterCriteria::default() }),
+            call!(UpdatePipe, v1::UpdatePipeRequest { name: name, max_concurrency: 1_u32 }),
+        ],
+    };
+    vec![
+        row("queue", arn("sqs", "inbox"), String::new(), 3),
+        row("outbox", text("postgres://127.0.0.1:9/shop"), arn("events", "connection/given"), 2),
+    ]
+}
+
 fn validator() -> Row {
     Row {
         create: vec![call!(CreateValidator, v1::CreateValidatorRequest { name: "v", event_bus_arn: "secret" })],
@@ -390,6 +418,7 @@ fn table() -> Vec<Row> {
             rules(),
             destinations_and_replays(),
             vec![service_destination(), partner(), validator(), webhook_source(), discoverer(), alarm(), detector()],
+            pipes(),
             independent(),
         ])
         .flatten()
@@ -420,7 +449,7 @@ impl Fixture {
             .await?;
         for (queue, role) in [("inbox", "rule"), ("letters", "target")] {
             operator.queue(queue).await?;
-            operator.role(role, &trust(r#"{"Service":"events.amazonaws.com"}"#), "").await?;
+            operator.role(role, &trust(r#"{"Service":["events.amazonaws.com","pipes.amazonaws.com"]}"#), "").await?;
         }
         Ok(Self { operator, as_operator, as_editor })
     }
@@ -509,7 +538,7 @@ fn every_update_operation_has_a_row_or_a_reason() {
 async fn a_new_description_or_an_unchanged_rule_needs_nothing_more() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let fixture = Fixture::of(&daemon).await?;
-    for row in with_keys("x", "").iter().chain(&rules()) {
+    for row in with_keys("x", "").iter().chain(&rules()).chain(&pipes()) {
         fixture.create(row).await?;
     }
     let role = arn("iam", "role/rule");
@@ -517,6 +546,7 @@ async fn a_new_description_or_an_unchanged_rule_needs_nothing_more() -> Outcome 
         call!(UpdateEventBus, v1::UpdateEventBusRequest { name: "x", description: text("d") }),
         call!(UpdateConnection, v1::UpdateConnectionRequest { name: "x", description: text("d") }),
         call!(UpdateArchive, v1::UpdateArchiveRequest { name: "x", description: text("d") }),
+        call!(UpdatePipe, v1::UpdatePipeRequest { name: "queue", description: text("d") }),
         put_rule("a", NARROW, &role, v1::RuleState::Enabled),
         put_rule("a", NARROW, &role, v1::RuleState::Disabled),
     ] {

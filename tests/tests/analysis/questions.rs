@@ -2,7 +2,7 @@
 
 use anyhow::ensure;
 use bascule_api::iam::v1::ListAccessRequest;
-use bascule_api::v1::{ListQueuesRequest, Target};
+use bascule_api::v1::{CreatePipeRequest, ListQueuesRequest, SendMessageEntry, SendMessageRequest, Target};
 use bascule_tests::Outcome;
 use bascule_tests::client::{entry, reason, target};
 use bascule_tests::principals::{ACCOUNT, allow, document, trust};
@@ -111,4 +111,28 @@ async fn a_reported_escalation_works_and_its_rights_count_as_used() -> Outcome {
     fixture.principals.user("planner", &document(&[("Allow", "scheduler:CreateSchedule", "*"), rights[2]])).await?;
     fixture.finds("escalation", &["PASS_ROLE_ESCALATION developer", "PASS_ROLE_ESCALATION planner"])?;
     fixture.refused("analyze unused --days 9999", "3650")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_reported_escalation_through_a_pipe_works() -> Outcome {
+    let fixture = Fixture::start().await?;
+    let operator = fixture.principals.operator();
+    let (source, target) = (operator.queue("notes").await?, operator.queue("payouts").await?);
+    let sends = document(&[("Allow", "sqs:*", &source), ("Allow", "sqs:SendMessage", &target)]);
+    let role_arn = operator.role("piper", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), &sends).await?;
+    let rights = [("Allow", "sqs:*", &*source), ("Allow", "iam:PassRole", "*"), ("Allow", "pipes:CreatePipe", "*")];
+    let developer = fixture.principals.user("developer", &document(&rights)).await?;
+    // The role does not trust the service of rules.
+    fixture.principals.user("router", &document(&[rights[0], rights[1], ("Allow", "events:PutTargets", "*")])).await?;
+    fixture.principals.user("limited", &document(&[rights[0], rights[2]])).await?;
+    let found = fixture.finds("escalation", &["PASS_ROLE_ESCALATION developer"])?;
+    let names_pipe = found[0]["Message"].as_str().is_some_and(|text| text.contains("can add a pipe"));
+    ensure!(names_pipe && found[0]["Examples"][2]["ResourceArn"] == target, "{found:?}");
+
+    let pipe = CreatePipeRequest { name: "p".to_owned(), role_arn, source, target, ..Default::default() };
+    developer.session().pipes().create_pipe(pipe).await?;
+    let entries = vec![SendMessageEntry { body: "pay".to_owned(), ..Default::default() }];
+    let message = SendMessageRequest { queue_name: "notes".to_owned(), entries, ..Default::default() };
+    developer.session().queues().send_message(message).await?;
+    operator.drain_at_least("payouts", 1).await.map(drop)
 }

@@ -108,6 +108,19 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
         ],
     ),
     (
+        "bascule.v1.Pipes",
+        &[
+            ("CreatePipe", true),
+            ("DescribePipe", false),
+            ("UpdatePipe", true),
+            ("DeletePipe", true),
+            ("ListPipes", false),
+            ("StartPipe", true),
+            ("StopPipe", true),
+            ("GetPipeStatus", false),
+        ],
+    ),
+    (
         "bascule.v1.Schemas",
         &[
             ("CreateRegistry", true),
