@@ -21,6 +21,8 @@ const ASKED: [&str; 9] = [
 ];
 /// It names actions of AWS's SDKs, which look like those of policies.
 const NOT_ASKED: &str = "crates/permissions/src/universal_targets.rs";
+/// The sources of records in AWS's shapes, which look like condition keys.
+const EVENT_SOURCES: [&str; 2] = ["aws:rmq", "aws:sqs"];
 const CATALOG: &str = "crates/policy/src/catalog.rs";
 
 /// Returns each string such as `"events:PutRule"` outside tests, with its first location.
@@ -33,7 +35,8 @@ fn asked(sources: &[Source]) -> BTreeMap<String, (String, usize)> {
         }
         let code = source.text.split("\n#[cfg(test)]\nmod").next().unwrap_or_default();
         for (at, line) in code.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {
-            for text in line.split('"').skip(1).step_by(2).filter(|text| is_name(text)) {
+            for text in line.split('"').skip(1).step_by(2).filter(|text| is_name(text) && !EVENT_SOURCES.contains(text))
+            {
                 found.entry(text.to_owned()).or_insert_with(|| (source.path.clone(), at + 1));
             }
         }

@@ -18,13 +18,15 @@ const RESTRICTED: &[(&str, &[&str])] = &[
     // With another type than the feature's `Handlers`, a request would have a second rule that no route names.
     ("RequiresPermissions<", &["crates/permissions/", "crates/ingress/src/stack/", "crates/ingress/src/routes.rs"]),
 ];
+/// Declares a type of the same name. The one that is restricted is a struct.
+const OTHER_TYPE: &str = "enum Incoming {";
 const ROUTED_RULE: &str = "RequiresPermissions<Handlers>";
 
 fn findings(sources: &[Source]) -> Vec<Finding> {
     let (tests, mut found) = (TestOnly::of(sources), Vec::new());
     for source in sources.iter().filter(|source| !tests.has(&source.path)) {
         for (at, line) in source.text.lines().enumerate().filter(|(_, line)| !line.trim_start().starts_with("//")) {
-            let line = line.replace(ROUTED_RULE, "");
+            let line = line.replace(ROUTED_RULE, "").replace(OTHER_TYPE, "");
             for (text, places) in RESTRICTED.iter().filter(|(text, _)| has_whole(&line, text)) {
                 if !places.iter().any(|place| source.path.starts_with(place)) {
                     let advice = format!("`{text}` can go around authorization, and is allowed only in {places:?}");

@@ -17,6 +17,7 @@ const CONVERTERS: &[&str] = &[
     "crates/view/src/buses.rs",
     "crates/view/src/entries.rs",
     "crates/view/src/keys.rs",
+    "crates/view/src/pipes.rs",
     "crates/view/src/resources.rs",
     "crates/view/src/schedule_lanes.rs",
     "crates/view/src/schedules.rs",

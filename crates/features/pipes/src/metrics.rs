@@ -18,43 +18,39 @@ fn labels(pipe: &Resource) -> Vec<KeyValue> {
 }
 
 pub(crate) fn register(meter: &Meter, board: &Arc<Board>, clock: &Arc<dyn Clock>) {
-    let gauge = |(name, unit): (&'static str, &'static str),
-                 description: &'static str,
-                 value: fn(&Status, Millis) -> Option<u64>| {
+    let gauge = |name: &'static str, description: &'static str, value: fn(&Status, Millis) -> Option<u64>| {
         let (board, clock) = (Arc::clone(board), Arc::clone(clock));
-        let gauge = meter.u64_observable_gauge(name).with_unit(unit).with_description(description).with_callback(
-            move |gauge| {
-                board.for_each(|pipe, status| {
-                    value(status, clock.wall()).into_iter().for_each(|it| gauge.observe(it, &labels(pipe)))
-                });
-            },
-        );
+        let gauge = meter.u64_observable_gauge(name).with_description(description).with_callback(move |gauge| {
+            board.for_each(|pipe, status| {
+                value(status, clock.wall()).into_iter().for_each(|it| gauge.observe(it, &labels(pipe)))
+            });
+        });
         gauge.build();
     };
     gauge(
-        ("bascule.pipe.blocked", "{pipe}"),
+        "bascule.pipe.blocked",
         "1 if a `pipe` of an `account` cannot read its source or may not send, and else 0.",
         |status, _| Some((status.health() == PipeHealth::Blocked).into()),
     );
     gauge(
-        ("bascule.pipe.backlog", "{record}"),
+        "bascule.pipe.backlog",
         "Unconfirmed records in the source of a `pipe` of an `account`. Absent while the source cannot be asked.",
         |status, _| status.backlog,
     );
     gauge(
-        ("bascule.pipe.oldest_record_age", "s"),
+        "bascule.pipe.oldest_record_age_seconds",
         "Age of the oldest unconfirmed record that a `pipe` of an `account` knows of.",
         |status, now| {
             Some(status.oldest_record_time.as_ref().and_then(millis).map_or(0, |time| now.since(time) / 1_000))
         },
     );
     gauge(
-        ("bascule.pipe.failing_records", "{record}"),
+        "bascule.pipe.failing_records",
         "Records that a `pipe` of an `account` is retrying. Each holds back its key or partition.",
         |status, _| Some(status.failing_count),
     );
     let board = Arc::clone(board);
-    let records = meter.u64_observable_counter("bascule.pipe.records").with_unit("{record}").with_description(
+    let records = meter.u64_observable_counter("bascule.pipe.records").with_description(
         "Records of a `pipe` of an `account`, by `outcome`: `delivered`, `unmatched` by the target bus, `filtered`, \
          `dead_letter`, or `failed` for each failed attempt.",
     );

@@ -47,6 +47,7 @@ const COMMON: &[(&str, &str)] = &[
     ),
     ("Schedule groups per account", "{model::ACCOUNT_SCHEDULE_GROUPS_LIMIT_COUNT}"),
     ("Size of a schedule's input", "{model::SCHEDULE_INPUT_LIMIT_BYTES}, or half of that for a universal target"),
+    ("Pipes per account", "{pipes::ACCOUNT_PIPES_LIMIT_COUNT}"),
     ("Archives per account", "{model::ACCOUNT_ARCHIVES_LIMIT_COUNT}"),
     ("Name of a bus", "{model::BUS_NAME_LIMIT_CHARS}"),
     ("Name of a rule, target, connection or API destination", "{model::NAME_LIMIT_CHARS}"),

@@ -15,7 +15,8 @@ use crate::manual::pages::{self, root};
 /// The table of the metrics that the API serves too.
 const API_METRICS: &str = "crates/ingress/src/ports/metrics/names.rs";
 /// Event sources and the like, which are spelled like metrics.
-const NOT_METRICS: [&str; 5] = ["bascule_", "bascule_findings", "bascule_internal", "bascule_security", "bascule_test"];
+const NOT_METRICS: [&str; 6] =
+    ["bascule_", "bascule_findings", "bascule_internal", "bascule_outbox", "bascule_security", "bascule_test"];
 const KINDS: [&str; 3] = ["counter", "gauge", "histogram"];
 const INTRODUCTION: &str = "# Metrics\n\nTo read these metrics, see [Monitoring](../operate/monitoring.md).\n\n\
     ## Accounts, buses, rules and queues\n\nThe API and `bascule metric get` use the first name. Prometheus uses the \
