@@ -184,7 +184,7 @@ fn declared(text: &str) -> Vec<String> {
     for (at, line) in lines.iter().enumerate() {
         let Some(rest) = line.strip_prefix("#[cfg(test)]") else { continue };
         let item = if rest.trim().is_empty() { lines.get(at + 1).copied().unwrap_or_default() } else { rest.trim() };
-        let item = item.trim_start_matches("pub(crate) ").trim_start_matches("pub ");
+        let item = item.trim_start_matches("pub(crate) ").trim_start_matches("pub(super) ").trim_start_matches("pub ");
         if let Some(name) = item.strip_prefix("mod ").and_then(|item| item.strip_suffix(';')) {
             names.push(name.to_owned());
         }
