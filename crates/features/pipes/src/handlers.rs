@@ -1,4 +1,8 @@
 //! Creates, describes, changes, deletes and lists pipes, and reports how one is doing.
+//!
+//! In: API requests.
+//! Out: commands that store a pipe with its routes, warnings, and its status.
+//! Never: reading a source, or calling a target.
 
 mod warnings;
 

@@ -1,4 +1,8 @@
 //! Takes the records of one job through the enrichment to the target, or else to the dead-letter queue.
+//!
+//! In: the records of one job, and what the pipe's role may do.
+//! Out: what became of each record.
+//! Never: confirming a record to its source.
 
 mod answers;
 mod bus;

@@ -1,5 +1,9 @@
 //! Reads a built-in queue through the API, as the pipe's role. So its policy, its key and the audit log apply as for
 //! any other consumer.
+//!
+//! In: fetches, confirmations and releases of a pipe.
+//! Out: API calls, and messages as records.
+//! Never: reading a queue's rows directly.
 
 mod record;
 

@@ -1,4 +1,8 @@
 //! Validates the settings of a pipe, and gives them the types that its runner needs.
+//!
+//! In: a pipe as its request has it.
+//! Out: typed settings, or the reason why they are refused.
+//! Never: I/O.
 
 pub(crate) mod source;
 pub(crate) mod targets;

@@ -172,6 +172,7 @@ mod tests {
             spec: fields::encode(&settings).into(),
             references: Vec::new(),
             secrets: Vec::new(),
+            targets: Vec::new(),
             unique_key: String::new(),
             tags: BTreeMap::new(),
             document: String::new(),
