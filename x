@@ -74,6 +74,8 @@ help() {
                      put 100,000 events from 16 processes with boto3, then with gRPC
 ./x bench backups [MB]
                      back up an archive of 5,000 MB to SeaweedFS twice: the bytes sent, and the nodes' memory
+./x bench pipes [RECORDS]
+                     a pipe beside Bento, from NATS to a webhook; the rate and delay of an outbox; the cost of idle pipes
 ./x bench regions [--events N] [--groups N]
                      the rate of a link between two regions, with delay and, as root, with packet loss
 ./x bench schedules [--count N] [--rate R] [--seconds S] [--kills K]
@@ -325,7 +327,7 @@ check_other_languages() {
     ruff format --check
     ruff check
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/runner benches/packet_relay.py
-    "$BASCULE_AWS_PYTHON" -m mypy --strict --ignore-missing-imports --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/sequences
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --ignore-missing-imports --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ tests/sequences examples/shop
     say "client packages"
     clients/run check
     # The first command fails if Go is missing, or older than the example needs.
@@ -343,7 +345,8 @@ check_other_languages() {
     fi
     say "release and deployment files"
     shellcheck --external-sources scripts/build-dist scripts/install-python scripts/sizes deploy/deb/* deploy/release/build deploy/release/version \
-        deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build examples/shop/run
+        deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build \
+        examples/shop/run examples/shop/database
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
     deploy/release/version >/dev/null
@@ -606,6 +609,11 @@ bench() {
     if [ "${1:-}" = batches ]; then
         python_env
         real_peers
+    elif [ "${1:-}" = pipes ]; then
+        export BASCULE_PEERS="$cache/peers"
+        for peer in bento nats postgres; do
+            locked peers "tests/peers/install-$peer" "$BASCULE_PEERS/$peer"
+        done
     elif [ "${1:-}" = backups ]; then
         export BASCULE_PEERS="$cache/peers"
         locked peers tests/peers/install-seaweedfs "$BASCULE_PEERS/seaweedfs"
@@ -797,9 +805,11 @@ rust_driver() {
 shop_programs() {
     compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example shop_packer
     ln "$CARGO_TARGET_DIR/debug/examples/shop_packer" "$run/shop_packer"
-    say "installing the Python client"
-    clients/python/run driver "$run/python"
-    export SHOP_PACKER="$run/shop_packer" SHOP_PYTHON="$run/python/venv/bin/python"
+    say "installing PostgreSQL and a Python driver for it"
+    locked peers tests/peers/install-postgres "$cache/peers/postgres"
+    python3 -m venv "$run/python"
+    "$run/python/bin/python" -m pip install --quiet --disable-pip-version-check --only-binary :all: -r examples/shop/requirements.txt
+    export SHOP_PACKER="$run/shop_packer" SHOP_PYTHON="$run/python/bin/python" SHOP_POSTGRES="$cache/peers/postgres"
 }
 
 generate_references() {

@@ -1,9 +1,11 @@
-"""The producer: puts two orders a second on the bus `shop`. Some have a fault, for the console to explain."""
+"""The producer: stores two orders a second, each with its event. Some have a fault, for the console to explain."""
 
 import itertools
+import json
+import os
 import time
 
-from bascule import Client
+from pg8000.native import Connection
 
 
 def order(number: int) -> dict[str, object]:
@@ -19,10 +21,20 @@ def order(number: int) -> dict[str, object]:
 
 
 def main() -> None:
-    with Client() as client:
-        for number in itertools.count(1):
-            client.put("shop.checkout", "Order", order(number), bus="shop")
-            time.sleep(0.5)
+    database = Connection("checkout", password=os.environ["CHECKOUT_PASSWORD"], port=6481, database="shop")
+    for number in itertools.count(1):
+        detail = json.dumps(order(number))
+        # The order and its event are committed together, or not at all. A pipe takes the event from there.
+        database.run("BEGIN")
+        database.run("INSERT INTO orders (id, content) VALUES (:id, :content)", id=number, content=detail)
+        database.run(
+            "INSERT INTO bascule_outbox (ordering_key, source, detail_type, detail)"
+            " VALUES (:key, 'shop.checkout', 'Order', :detail)",
+            key=f"order-{number}",
+            detail=detail,
+        )
+        database.run("COMMIT")
+        time.sleep(0.5)
 
 
 if __name__ == "__main__":

@@ -138,6 +138,7 @@ async fn answer(request: Request<Incoming>, state: Arc<ReceiverState>) -> Outcom
             made.headers_mut().insert(CONTENT_TYPE, hyper::header::HeaderValue::from_static("application/json"));
             made
         }
+        MockResponse::Echo => Response::new(Full::new(body)),
         MockResponse::Hang => std::future::pending().await,
         MockResponse::Close => bail!("the connection was to be closed"),
     })

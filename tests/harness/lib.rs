@@ -34,6 +34,7 @@ pub mod load;
 pub mod nodes;
 pub mod orders;
 pub mod peers;
+pub mod pipes;
 mod preload;
 pub mod principals;
 pub mod process;

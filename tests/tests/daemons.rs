@@ -40,6 +40,7 @@ mod opentelemetry;
 mod operator;
 mod ordering;
 mod partners;
+mod pipes;
 mod providers;
 mod put_streams;
 mod quotas;

@@ -73,14 +73,14 @@ async fn python_example_receives_the_events_it_puts() -> Outcome {
     Ok(())
 }
 
-/// Waits until the shop shows each case that its page describes, and checks that the producer lacks other rights.
+/// Waits until the shop shows each case that its page describes, and checks that the worker lacks other rights.
 const SHOP_CHECK: &str = r#"
 has() { for _ in $(seq 600); do "$BASCULE" $1 | grep -q "$2" && return; sleep 0.2; done; echo "never: $1" >&2; exit 1; }
 has "event search --bus shop --detail-type Parcel --outcome delivered" shop.packer
 has "event search --bus shop --outcome archived" shop.checkout
 has "dead-letter list --bus shop -o json" "cannot ship order 5 to AQ"
 has "dead-letter list --bus shop -o json" "amount"
-"$BASCULE" --context "${BASCULE_CONTEXT%/node/*}/checkout/context.toml" queue receive packing 2>&1 | grep ACCESS_DENIED
+"$BASCULE" --context "${BASCULE_CONTEXT%/node/*}/packer/context.toml" pipe stop orders 2>&1 | grep ACCESS_DENIED
 "#;
 
 #[test]

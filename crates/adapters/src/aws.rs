@@ -14,6 +14,7 @@ mod lambda;
 pub(crate) mod msk;
 mod service;
 mod sns;
+pub(crate) mod source;
 mod sqs;
 mod step_functions;
 
@@ -110,7 +111,10 @@ impl AwsSink {
 
     async fn call(&self, entries: &[Entry<'_>]) -> Result<Vec<AttemptOutcome>, AttemptOutcome> {
         let reply = self.client.call(&*self.service, self.service.request(entries)?).await?;
-        outcomes(&*self.service, &reply, entries.len())
+        match entries.first().and_then(|entry| entry.message.answer.as_ref()) {
+            Some(answer) => Ok(vec![lambda::result(&reply, answer)]),
+            None => outcomes(&*self.service, &reply, entries.len()),
+        }
     }
 
     async fn probe(&self) -> Result<String, AttemptOutcome> {

@@ -1,19 +1,23 @@
-//! Sends events to outside services, with one module for each protocol.
+//! Sends events to outside services and reads the sources of pipes, with one module for each protocol.
 //!
 //! In: a target's connection and settings, and its messages.
 //! Out: an outcome for each message.
 //! Never: retrying, opening a socket except through `egress`, trusting a length in a reply, or a secret in a message.
 
 mod aws;
+mod consumer;
 mod failures;
 mod grpc;
 mod kafka;
 mod nats;
 mod pool;
+mod postgres;
 mod publisher;
 mod rabbitmq;
 mod renewed;
+mod scram;
 mod settings;
+pub mod sources;
 mod stalls;
 #[cfg(test)]
 mod tests;

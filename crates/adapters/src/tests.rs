@@ -63,5 +63,7 @@ pub fn message(text: &'static str) -> Message {
         order: None,
         attributes: Vec::new(),
         deduplication_id: None,
+        record_key: None,
+        answer: None,
     }
 }

@@ -186,6 +186,7 @@ pub fn resource_type(arn: &str) -> &'static str {
         ("events", "replay") => "AWS::Events::Replay",
         ("events", "connection") => "AWS::Events::Connection",
         ("events", "api-destination") => "AWS::Events::ApiDestination",
+        ("pipes", "pipe") => "AWS::Pipes::Pipe",
         ("scheduler", "schedule") => "AWS::Scheduler::Schedule",
         ("scheduler", "schedule-group") => "AWS::Scheduler::ScheduleGroup",
         ("schemas", "registry") => "AWS::EventSchemas::Registry",

@@ -1,16 +1,5 @@
-# Each program has a certificate, and may do only its own job.
+# The worker has a certificate, and may do only its own job.
 Users:
-- UserName: checkout
-  Identities: ['dns:checkout.shop.example']
-  InlinePolicies:
-  - PolicyName: put-orders
-    PolicyDocument:
-      Version: '2012-10-17'
-      Statement:
-      - Effect: Allow
-        Action: events:PutEvents
-        Resource: arn:aws:events:us-east-1:000000000000:event-bus/shop
-        Condition: {StringEquals: {'events:source': shop.checkout, 'events:detail-type': Order}}
 - UserName: packer
   Identities: ['dns:packer.shop.example']
   InlinePolicies:
@@ -26,8 +15,28 @@ Users:
         Resource: arn:aws:events:us-east-1:000000000000:event-bus/shop
         Condition: {StringEquals: {'events:source': shop.packer, 'events:detail-type': Parcel}}
 
-# Each target has a role that only its own rule can use.
+# The pipe and each target have a role that nothing else can use.
 Roles:
+- RoleName: publish-orders
+  AssumeRolePolicyDocument:
+    Version: '2012-10-17'
+    Statement:
+    - Effect: Allow
+      Principal: {Service: pipes.amazonaws.com}
+      Action: sts:AssumeRole
+      Condition: {ArnEquals: {'aws:SourceArn': 'arn:aws:pipes:us-east-1:000000000000:pipe/orders'}}
+  InlinePolicies:
+  - PolicyName: read-and-put
+    PolicyDocument:
+      Version: '2012-10-17'
+      Statement:
+      - Effect: Allow
+        Action: bascule:UseConnection
+        Resource: arn:aws:events:us-east-1:000000000000:connection/database
+      - Effect: Allow
+        Action: events:PutEvents
+        Resource: arn:aws:events:us-east-1:000000000000:event-bus/shop
+        Condition: {StringEquals: {'events:source': shop.checkout, 'events:detail-type': Order}}
 - RoleName: fill-packing
   AssumeRolePolicyDocument:
     Version: '2012-10-17'

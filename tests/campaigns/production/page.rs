@@ -196,6 +196,7 @@ fn describe(workload: &Workload) -> String {
     let to = match workload.destination {
         Destination::Webhook => "webhook".to_owned(),
         Destination::Broker => "broker".to_owned(),
+        Destination::Pipe => "queue, pipe, webhook".to_owned(),
         Destination::Queue(package) => format!("queue, {}", client(package)),
     };
     format!("{} | {} | {from} | {to}", workload.name, ACCOUNTS[workload.account])

@@ -57,6 +57,8 @@ pub enum Destination {
     Broker,
     /// A queue with one worker.
     Queue(Package),
+    /// A queue from which a pipe sends to an HTTPS endpoint.
+    Pipe,
 }
 
 /// All workloads. One whose driver is not installed is left out, and the report says so.
@@ -68,6 +70,7 @@ pub const WORKLOADS: &[Workload] = &[
     // The tokens of these two must fit an account's reserved share of one shard group, which `greed` makes small.
     row("payments", 2, Sender::Keys, 750, Destination::Webhook),
     row("parcels", 0, Sender::Keys, 2_500, Destination::Queue(Package::Rust)),
+    row("refunds", 1, Sender::Client(Package::Rust), 1_000, Destination::Pipe),
     client("rust", 0, Package::Rust, 1_000),
     client("cli", 2, Package::Cli, 2_000),
     client("python", 1, Package::Driver("python"), 1_000),

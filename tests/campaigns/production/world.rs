@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Instant;
 
 use anyhow::{Context as _, bail, ensure};
-use bascule_api::v1::{CreateAlarmRequest, HttpParameters, Target};
+use bascule_api::v1::{CreateAlarmRequest, CreatePipeRequest, CreateQueueRequest, HttpParameters, Target};
 use bascule_tests::Outcome;
 use bascule_tests::archives::everything;
 use bascule_tests::chance::now_ms;
@@ -14,6 +14,7 @@ use bascule_tests::client::{Client, signing, target};
 use bascule_tests::ledger::read_event;
 use bascule_tests::peers::proxy::Proxy;
 use bascule_tests::peers::{self, Peer, nats};
+use bascule_tests::pipes::pipe;
 use bascule_tests::principals::{allow, trust};
 use bascule_tests::producers::SentEvent;
 use bascule_tests::receiver::Receiver;
@@ -109,7 +110,12 @@ impl World {
         let (lanes, errors) = (Vec::new(), Mutex::default());
         let mut world = Self { is_short, is_planted, lanes, receiver, broker, _proxy: proxy, errors, cluster };
         let has_driver = |language| !is_short && programs::driver_path(language).is_some();
-        for workload in WORKLOADS.iter().filter(|workload| workload.language().is_none_or(has_driver)) {
+        // Another daemon may be from before pipes.
+        let has_feature =
+            |workload: &&Workload| workload.destination != Destination::Pipe || arguments.daemon.is_none();
+        for workload in
+            WORKLOADS.iter().filter(has_feature).filter(|workload| workload.language().is_none_or(has_driver))
+        {
             let login = logins[workload.account].clone();
             let client = Client::connect(&login.contexts[0]).await?;
             let target = Box::pin(world.create_resources(workload, &client)).await.context(workload.name)?;
@@ -129,6 +135,7 @@ impl World {
                 Target { http_parameters: Some(path), ..target(name, &arn) }
             }
             Destination::Broker => peers::create(client, nats::KIND.name, name, self.broker.peer().setup()).await?,
+            Destination::Pipe => target(name, &Box::pin(self.create_pipe(name, client)).await?),
             Destination::Queue(_) => target(name, &client.queue(&workload.queue()).await?),
         };
         target.ordered = workload.is_ordered().then_some(true);
@@ -156,6 +163,18 @@ impl World {
             }
         }
         Ok(target)
+    }
+
+    /// Creates a pipe to the receiver, and returns the ARN of its queue.
+    async fn create_pipe(&self, name: &str, client: &Client) -> Outcome<String> {
+        // What a failed node has received comes again after this time.
+        let queue =
+            CreateQueueRequest { name: name.to_owned(), visibility_timeout_seconds: Some(2), ..Default::default() };
+        let queue = client.session().queues().create_queue(queue).await?.into_inner().queue.unwrap_or_default().arn;
+        let hook = client.destination(name, &self.receiver.url(&format!("/{name}/{GOOD}")), signing()).await?;
+        let request = pipe(name, (&queue, &hook), &client.pipe_role(name).await?);
+        client.create_pipe(CreatePipeRequest { input_template: "<$.body>".to_owned(), ..request }).await?;
+        Ok(queue)
     }
 
     /// The running workload with this name.
@@ -195,7 +214,7 @@ impl World {
     fn arrivals(&self, lane: &Lane) -> Outcome<Vec<Arrival>> {
         block_in_place(|| {
             Ok(match (lane.workload.destination, &self.broker) {
-                (Destination::Webhook, _) => {
+                (Destination::Webhook | Destination::Pipe, _) => {
                     let (records, path) = (self.receiver.records()?, format!("/{}/", lane.workload.name));
                     let accepted = records.iter().filter(|it| it.is_accepted() && it.path.starts_with(&path));
                     accepted.map(|it| arrival(it.body.as_bytes(), it.time_ms)).collect()

@@ -16,6 +16,8 @@ pub enum MockResponse {
     },
     /// An OAuth token.
     Token,
+    /// The body of the request.
+    Echo,
     /// Never responds, but keeps the connection open.
     Hang,
     /// Closes the connection (or the HTTP/2 stream) without responding.
@@ -32,7 +34,7 @@ impl MockResponse {
     pub const fn code(self) -> u16 {
         match self {
             Self::Status { status, .. } => status,
-            Self::Token => 200,
+            Self::Token | Self::Echo => 200,
             Self::Hang | Self::Close => 0,
         }
     }
@@ -41,7 +43,7 @@ impl MockResponse {
 /// The behaviour of a path. Extra segments are only a label: `/ok/orders` behaves like `/ok`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Behaviour {
-    /// `/ok`, `/slow/MS`, `/status/CODE?retry-after=S`, `/token`, `/hang`, `/close`.
+    /// `/ok`, `/slow/MS`, `/status/CODE?retry-after=S`, `/token`, `/echo`, `/hang`, `/close`.
     Always(MockResponse),
     /// `/flaky/N`: each Nth request fails with 500.
     Flaky(u64),
@@ -68,6 +70,7 @@ impl Behaviour {
                 Self::Always(MockResponse::Status { status, after_ms: 0, retry_after_s })
             }
             "token" => Self::Always(MockResponse::Token),
+            "echo" => Self::Always(MockResponse::Echo),
             "hang" => Self::Always(MockResponse::Hang),
             "close" => Self::Always(MockResponse::Close),
             "flaky" => Self::Flaky(number().filter(|number| *number > 0)?),

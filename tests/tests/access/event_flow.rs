@@ -387,6 +387,7 @@ fn pipe_settings() -> Vec<Row> {
         (("sqs:ReceiveMessage", "sqs:jobs"), ("sqs:SendMessage", "sqs:mine"), ("iam:PassRole", "iam:role/sender"));
     let new = |name, from, to| create_pipe(&pipe(name, from, to));
     let (start, stop) = (|| call!(v1::StartPipeRequest { name: "a" }), || call!(v1::StopPipeRequest { name: "a" }));
+    let switch = |state: v1::PipeState| call!(v1::UpdatePipeRequest { name: "a", desired_state: i32::from(state) });
     vec![
         Given(call!(v1::CreateQueueRequest { name: "jobs" })),
         Given(call!(v1::CreateQueueRequest { name: "keyed", kms_key_identifier: "k" })),
@@ -394,6 +395,11 @@ fn pipe_settings() -> Vec<Row> {
         NoDeny(("events:PutEvents", BUS), PIPING, new("b", "sqs:jobs", BUS)),
         NoDeny(("kms:GenerateDataKey", KEY.1), PIPING, new("c", "sqs:jobs", "sqs:keyed")),
         NoDeny(KEY, "iam:PassRole sqs:* kms:Decrypt", new("d", "sqs:keyed", "sqs:mine")),
+        Given(call!(v1::CreateQueueRequest { name: "fed" })),
+        Given(route("keyed", "sqs:fed")),
+        NoDeny(KEY, PIPING, new("e", "sqs:fed", "sqs:mine")),
+        NoDeny(("pipes:StartPipe", "pipes:pipe/a"), PIPING, switch(v1::PipeState::Running)),
+        NoDeny(("pipes:StopPipe", "pipes:pipe/a"), PIPING, switch(v1::PipeState::Stopped)),
         NoDeny(read, "", start()),
         Free(read, stop()),
         NoDeny(send, "", start()),
@@ -449,6 +455,12 @@ fn pipe_receivers() -> Vec<Row> {
         NoDeny(("events:InvokeApiDestination", "events:api-destination/e"), PIPING, create_pipe(&outbox)),
         NoDeny(connect, "", call!(v1::StartPipeRequest { name: "outbox", validate_only: true })),
         Strict(connect, create, point("e", "a")),
+        NoDeny(("sqs:SendMessage", "sqs:mine"), "events:CreateApiDestination bascule:UseConnection", point("e", "b")),
+        NoDeny(
+            ("bascule:CreateServiceDestination", connect.1),
+            PIPING,
+            create_pipe(&v1::CreatePipeRequest { name: text("login"), ..outbox.clone() }),
+        ),
         Strict(connect, "", call!(v1::CreateQueueRequest { name: "failed" })),
         NoDeny(read, "", call!(v1::UpdateConnectionRequest { name: "c", authorization: login(signing()) })),
         // The destination then gets tokens of the pipe's role.

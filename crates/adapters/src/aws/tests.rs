@@ -38,6 +38,8 @@ fn message() -> Message {
         order: None,
         attributes: Vec::new(),
         deduplication_id: None,
+        record_key: None,
+        answer: None,
     }
 }
 

@@ -78,8 +78,9 @@ impl Row {
         });
         Record {
             handle,
-            name: self.id.clone(),
-            identity: Some(self.id),
+            // An application can set the id, and nothing makes it unique.
+            identity: Some(format!("{}/{}", self.id, self.position)),
+            name: self.id,
             group: self.key.clone().unwrap_or_else(|| format!("{UNORDERED}{}", self.position)),
             key: self.key,
             created: self.created,

@@ -149,14 +149,17 @@ impl RunningNode {
     pub async fn stop(self, limit: Duration) -> bool {
         let Self { services, recorder, observers, tasks, pipes, api, links, delivery, freshness, .. } = self;
         let eighth = limit / 8;
-        // Pipes go first, because they confirm the messages of built-in queues through the API.
-        log_stop("pipes", pipes.stop(eighth).await);
-        tracing::info!("no longer accepting calls");
-        services.audit.stopping();
-        tasks.iter().for_each(ServiceHandle::signal);
         // Calls get the largest share, because a queue receive can wait for 20 s.
-        let stopped = tokio::join!(api.handle.stop(eighth * 5), links.stop(eighth * 5));
-        let mut orderly = log_stop("calls", stopped == (true, true));
+        let share = eighth * 5;
+        let calls = async {
+            // Pipes go first, because they confirm the messages of built-in queues through the API.
+            log_stop("pipes", pipes.stop(eighth).await);
+            tracing::info!("no longer accepting calls");
+            services.audit.stopping();
+            tasks.iter().for_each(ServiceHandle::signal);
+            tokio::join!(api.handle.stop(share), links.stop(share))
+        };
+        let mut orderly = log_stop("calls", tokio::time::timeout(share, calls).await == Ok((true, true)));
         let (delivered, ()) = tokio::join!(delivery.stop(eighth * 2), recorder.flush());
         orderly &= log_stop("deliveries", delivered);
         observers.stop_delivery_log().await;

@@ -212,6 +212,8 @@ impl Session<'_> {
         if !handles.is_empty() {
             self.is_reading = true;
             self.start(|source| async move { Event::Released(handles.len(), source.release(&handles).await) });
+        } else if self.pauses > 0 && !self.window.is_empty() {
+            // A blocked pipe retries what it has. Each further receive would count towards a queue's redrive policy.
         } else if let Some(mut fetch) = self.window.next_fetch(&self.memory.retries, now) {
             self.is_reading = true;
             // The first shows at once whether the source can be read.

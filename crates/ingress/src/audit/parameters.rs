@@ -132,6 +132,7 @@ fn members(json: &mut Object<'_>, message: &DynamicMessage, limits: Limits) {
 
 fn text(value: &str, shown: AuditView, limits: Limits) -> Cow<'_, str> {
     let mut text = match shown {
+        AuditView::Text if is_url_with_login(value) => HIDDEN.into(),
         AuditView::Text => secret_scan::redact(value),
         AuditView::Host => host(value).map_or(HIDDEN.into(), Cow::Owned),
         AuditView::AccessKeyId if is_access_key_id(value) => value.into(),
@@ -160,6 +161,14 @@ fn host(url: &str) -> Option<String> {
         None => format!("{}:{}", authority.host(), authority.port_u16()?),
     };
     Some(clean(&shown).into_owned())
+}
+
+/// A database's URL often has a password. A call with one is refused, and recorded.
+fn is_url_with_login(text: &str) -> bool {
+    text.trim_start().split_once("://").is_some_and(|(scheme, rest)| {
+        scheme.bytes().all(|byte| byte.is_ascii_alphanumeric() || b":+".contains(&byte))
+            && (rest.contains('@') || rest.contains("password="))
+    })
 }
 
 #[cfg(test)]
@@ -196,6 +205,18 @@ mod tests {
             "add the option `audit`, as AUDIT_VIEW_HIDDEN if they can hold secrets or payloads: {missing:?}"
         );
         assert!(listed > 300, "{listed}");
+    }
+
+    #[test]
+    fn a_url_with_a_login_is_hidden() {
+        for (source, expected) in [
+            ("postgres://db:5432/shop", "postgres://db:5432/shop"),
+            ("postgres://app:secret@db/shop", HIDDEN),
+            ("jdbc:postgresql://db/shop?password=secret", HIDDEN),
+        ] {
+            let pipe = v1::CreatePipeRequest { source: source.into(), ..Default::default() };
+            assert_eq!(parsed(&pipe), json!({"source": expected}));
+        }
     }
 
     #[test]

@@ -1,20 +1,21 @@
 //! The effects of calls on a pipe. A caller that decides where its records go must be allowed to read its source.
 
 use bascule_api::fields::Fields;
-use bascule_api::v1::CreatePipeRequest;
+use bascule_api::v1::{CreatePipeRequest, PipeState, UpdatePipeRequest};
 use bascule_authz::Requirement::{self, Allow, NoCallerDeny, NoDeny};
 use bascule_authz::target_authz::{USE_CONNECTION, connection_of};
 use bascule_model::arn::Arn;
 use bascule_model::target::Route;
+use bascule_model::uid::Uid;
 use bascule_statemachine::level::resources::PIPE;
 use bascule_targets::route;
+use bascule_view::Lane;
 use bascule_view::pipes::Part;
-use bascule_view::{Lane, Rule};
 
-use crate::flow::Call;
+use crate::flow::{Call, not_denied, senders};
 use crate::operation::Operation;
 use crate::target_use::{TargetUse, UsedTarget, distinct, use_connection};
-use crate::{Access, ResourceLookup, rules};
+use crate::{Access, NamedResource, ResourceLookup, rules};
 
 const CALLED_PARTS: [Part; 3] = [Part::Enrichment, Part::Target, Part::DeadLetters];
 
@@ -34,8 +35,12 @@ pub(super) fn configured(call: &Call<'_>) -> Option<Vec<Access>> {
         Some((route::resolve(call.view, call.on.owner, &arn, old).unwrap_or(Route::Recorded), arn))
     };
     let mut all = rules::pass_role_accesses([pipe.role_arn.as_str()], call.on, call.scope);
+    all.extend(stored.and_then(|_| switched(call)));
     let source = if pipe.source.starts_with("arn:") { &pipe.source } else { &pipe.connection_arn };
     all.extend(routed(Part::Source, source).iter().flat_map(|(route, arn)| read_source(call, (arn, *route), Allow)));
+    // As with a destination, the caller chooses the server that gets the login.
+    let login = Arn::parse("Arn", &pipe.connection_arn).ok().map(|arn| call.scope.by_arn(&arn.to_string()));
+    all.extend(login.map(|connection| not_denied(Operation::CreateServiceDestination.action(), connection)));
     for (part, text) in CALLED_PARTS.into_iter().zip([&pipe.enrichment, &pipe.target, &pipe.dead_letter_queue_arn]) {
         let Some((route, arn)) = routed(part, text) else { continue };
         let (source, account, role) = (call.on.clone(), call.on.owner, role.as_ref());
@@ -48,23 +53,35 @@ pub(super) fn configured(call: &Call<'_>) -> Option<Vec<Access>> {
     Some(distinct(all.into_iter()))
 }
 
+/// An update that changes the desired state does what `StartPipe` or `StopPipe` does.
+fn switched(call: &Call<'_>) -> Option<Access> {
+    let is_stopped = |state: i32| state == i32::from(PipeState::Stopped);
+    let old: CreatePipeRequest = Fields::of_encoded(PIPE.request, &call.resource()?.spec).message();
+    let stops = is_stopped(call.request.message::<UpdatePipeRequest>().desired_state?);
+    let operation = if stops { Operation::StopPipe } else { Operation::StartPipe };
+    (stops != is_stopped(old.desired_state)).then(|| Access::of(operation, call.on.clone()).requiring(NoDeny))
+}
+
 /// A pipe does again what it was configured for, so only a `Deny` refuses.
 pub(super) fn started(call: &Call<'_>) -> Option<Vec<Access>> {
-    let source = &call.view.pipe_lane(call.uid()?, Part::Source)?.target;
-    let mut all = read_source(call, (&source.arn, source.route), NoDeny);
-    all.extend(on_targets(call, TargetUse::Trigger)?);
-    Some(distinct(all.into_iter()))
+    running(call, call.uid()?)
+}
+
+fn running(call: &Call<'_>, pipe: Uid) -> Option<Vec<Access>> {
+    let source = &call.view.pipe_lane(pipe, Part::Source)?.target;
+    let read = read_source(call, (&source.arn, source.route), NoDeny);
+    Some(distinct(read.into_iter().chain(on_targets(call, pipe, TargetUse::Trigger))))
 }
 
 /// A pipe stops, or loses its targets and its role.
 pub(super) fn interrupted(call: &Call<'_>) -> Option<Vec<Access>> {
-    on_targets(call, TargetUse::Remove).filter(|_| !call.only_describes())
+    call.uid().filter(|_| !call.only_describes()).map(|pipe| on_targets(call, pipe, TargetUse::Remove))
 }
 
-fn on_targets(call: &Call<'_>, how: TargetUse) -> Option<Vec<Access>> {
-    let (view, scope, pipe) = (call.view, call.scope, call.uid()?);
+fn on_targets(call: &Call<'_>, pipe: Uid, how: TargetUse) -> Vec<Access> {
+    let (view, scope) = (call.view, call.scope);
     let lanes = CALLED_PARTS.into_iter().filter_map(|part| view.pipe_lane(pipe, part));
-    Some(distinct(lanes.flat_map(|lane| UsedTarget::stored(lane, view, scope).accesses(how, view, scope))))
+    distinct(lanes.flat_map(|lane| UsedTarget::stored(lane, view, scope).accesses(how, view, scope)))
 }
 
 /// Returns the permissions to take records from a queue, or from whatever a connection logs in to.
@@ -79,6 +96,7 @@ fn read_source(call: &Call<'_>, (arn, route): (&Arn, Route), requirement: Requir
         }
         let take = [Operation::ReceiveMessage, Operation::DeleteMessage];
         all.extend(take.map(|operation| Access::of(operation, queue.clone()).requiring(requirement)));
+        all.extend(keys_of_senders(call, &queue));
     }
     if let Some(connection) = connection_of(call.view, &arn.canonical(), route).filter(|it| it.account == call.on.owner)
     {
@@ -88,11 +106,29 @@ fn read_source(call: &Call<'_>, (arn, route): (&Arn, Route), requirement: Requir
     all
 }
 
-/// Returns the permission to read the records of the pipe with this hidden rule.
-pub(super) fn read_records(call: &Call<'_>, pipe: &Rule) -> Option<Access> {
-    let Lane { target: source, .. } = &**call.view.pipe_lane(pipe.uid, Part::Source)?;
-    Some(match connection_of(call.view, &source.arn, source.route) {
-        Some(connection) => Access::to(USE_CONNECTION, call.scope.connection(connection.name.as_str())),
-        None => Access::of(Operation::ReceiveMessage, call.scope.by_arn(&source.arn.to_string())),
-    })
+/// The messages of a built-in queue can keep the key of the bus or queue that they came from.
+fn keys_of_senders(call: &Call<'_>, queue: &NamedResource) -> Vec<Access> {
+    senders::moved_messages(&Call { on: queue, ..*call }).unwrap_or_default()
+}
+
+/// Returns the permissions to choose who acts as this part of a pipe.
+pub(super) fn receiver(call: &Call<'_>, pipe: Uid, part: Part, requirement: Requirement) -> Vec<Access> {
+    let mut all = if part == Part::Source { Vec::new() } else { read_records(call, pipe, requirement) };
+    // An enrichment decides what the target gets, and which records are discarded.
+    all.extend((part == Part::Enrichment).then(|| running(call, pipe)).flatten().unwrap_or_default());
+    all
+}
+
+fn read_records(call: &Call<'_>, pipe: Uid, requirement: Requirement) -> Vec<Access> {
+    let Some(Lane { target: source, .. }) = call.view.pipe_lane(pipe, Part::Source).map(AsRef::as_ref) else {
+        return Vec::new();
+    };
+    if let Some(connection) = connection_of(call.view, &source.arn, source.route) {
+        let connection = call.scope.connection(connection.name.as_str());
+        return vec![Access::to(USE_CONNECTION, connection).requiring(requirement)];
+    }
+    let queue = call.scope.by_arn(&source.arn.to_string());
+    let mut all = keys_of_senders(call, &queue);
+    all.push(Access::of(Operation::ReceiveMessage, queue).requiring(requirement));
+    all
 }

@@ -14,7 +14,6 @@ use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::target::Route;
 use bascule_statemachine::level::resources::{LOG_GROUP, ResourceLevels};
-use bascule_view::pipes::Part;
 use bascule_view::{Bus, log_groups};
 
 use crate::connection_users::{self, User};
@@ -125,11 +124,10 @@ fn read_log(call: &Call<'_>, bus: &Bus) -> Option<Access> {
 /// Returns the permissions to read what these targets get: events of a bus, inputs of schedules or records of a pipe.
 fn read_targets(call: &Call<'_>, targets: &mut dyn Iterator<Item = User<'_>>, requirement: Requirement) -> Vec<Access> {
     let targets: Vec<_> = targets.collect();
-    let each = targets.iter().filter_map(|user| {
-        if let Some(part) = user.pipe_part {
-            // The right to change a pipe is no substitute, because that change needs this permission too.
-            return Some(pipes::read_records(call, user.rule).filter(|_| part != Part::Source)?.requiring(requirement));
-        }
+    // The right to change a pipe is no substitute, because that change needs these permissions too.
+    let of_pipes = targets.iter().filter_map(|user| Some((user.rule.uid, user.pipe_part?)));
+    let of_pipes = of_pipes.flat_map(|(pipe, part)| pipes::receiver(call, pipe, part, requirement));
+    let each = targets.iter().filter(|user| user.pipe_part.is_none()).filter_map(|user| {
         if let Some(group) = user.schedule_group {
             let on_group = |operation| Access::of(operation, schedules::schedule(group, "*", call.scope));
             let requirement = if user.is_left_over { NoDeny } else { requirement };
@@ -144,6 +142,7 @@ fn read_targets(call: &Call<'_>, targets: &mut dyn Iterator<Item = User<'_>>, re
     });
     let mut seen = BTreeSet::new();
     each.filter(|read| seen.insert((read.resource.arn.clone(), read.requirement)))
+        .chain(of_pipes)
         .chain(schedule_inputs::denied(call, &targets))
         .collect()
 }

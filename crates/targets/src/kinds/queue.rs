@@ -165,7 +165,7 @@ impl QueueInvoker {
             EVENTS_SERVICE.clone_into(&mut payload.sender_id);
         }
         let Some(sequence) = invocation.sequence else {
-            return Box::pin(self.send_test(permit, found, &invocation.view, &payload)).await;
+            return Box::pin(self.send_unstored(permit, found, &invocation.view, &payload)).await;
         };
         let queue = found.uid;
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
@@ -213,8 +213,9 @@ impl QueueInvoker {
         })
     }
 
-    /// A test event has no delivery that the message could complete, so it is sent as `SendMessage` would.
-    async fn send_test(
+    /// A test event or a pipe's record has no delivery that the message could complete, so it is sent as `SendMessage`
+    /// would.
+    async fn send_unstored(
         &self,
         permit: Permit,
         queue: &bascule_view::Queue,
@@ -224,7 +225,9 @@ impl QueueInvoker {
         let put = &self.ports.put;
         let failed = |error| match error {
             EntryError::Quota(exceeded) => AttemptOutcome::over_quota(&exceeded),
-            _ => AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string()),
+            EntryError::Refused(_) => AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string()),
+            // Such as a disabled key or a full disk, which must not count against the message.
+            _ => AttemptOutcome::postponed(error.to_string()),
         };
         let message = put.new_message(view, queue, payload, queue.delay_s).await.map_err(failed)?;
         let _reserved = self.reserve(view, queue.uid, &message.frame).await?;

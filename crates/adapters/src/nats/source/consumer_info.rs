@@ -41,6 +41,7 @@ struct Config {
     ack_wait: i64,
     /// Replaces `ack_wait`, with one time for each delivery.
     backoff: Vec<i64>,
+    max_deliver: i64,
     max_batch: i64,
     max_bytes: i64,
     max_expires: i64,
@@ -94,6 +95,7 @@ fn flaw(config: &Config) -> Option<&'static str> {
         (!config.deliver_subject.is_empty(), "it is a push consumer"),
         (config.ack_policy != "explicit", "its `ack_policy` is not `explicit`, so a failed message could be lost"),
         (config.durable_name.is_empty(), "it is not durable, so NATS deletes it while the pipe is away"),
+        (config.max_deliver > 0, "it has `max_deliver`, so messages would be lost when the pipe connects again"),
         (config.headers_only, "it has `headers_only`, so the payloads would be lost"),
         (!config.priority_groups.is_empty(), "it has priority groups, which a pipe does not join"),
     ];

@@ -66,6 +66,7 @@ async fn a_nats_consumer_that_could_lose_messages_is_refused() {
         (changed(json!({"ack_policy": "all"})), "`ack_policy` is not `explicit`"),
         (changed(json!({"ack_policy": "none"})), "`ack_policy` is not `explicit`"),
         (changed(json!({"durable_name": ""})), "it is not durable"),
+        (changed(json!({"max_deliver": 5})), "`max_deliver`"),
         (changed(json!({"headers_only": true})), "`headers_only`"),
         (changed(json!({"priority_groups": ["a"]})), "priority groups"),
         (info(&json!({"error": {"err_code": 10_014}})), "stream `S` has no consumer `c`"),

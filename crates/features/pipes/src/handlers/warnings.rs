@@ -1,4 +1,5 @@
-//! Warns of what would keep a new pipe from working, drop its records, or send them around in a circle.
+//! Warns of what would keep a new pipe from working, drop its records, store them without their key, or send them
+//! around in a circle.
 
 use std::collections::BTreeSet;
 
@@ -7,6 +8,7 @@ use bascule_api::v1::Warning;
 use bascule_authz::target_authz::{self, DeliveryPermission};
 use bascule_model::arn::Arn;
 use bascule_model::target::{Route, Target};
+use bascule_model::uid::Uid;
 use bascule_statemachine::level::resources::{ARCHIVE, PIPE};
 use bascule_targets::kind::TargetObstacle;
 use bascule_targets::kinds;
@@ -25,6 +27,14 @@ pub(super) fn of(pipe: &NewPipe<'_>, targets: &[Target]) -> Vec<Warning> {
     if drops_everything(pipe.view, own) {
         let message = "The bus has no enabled rule and no archive, so it drops the records, and the pipe removes them \
                        from the source. Add a rule before the pipe runs.";
+        all.push(warning(Reason::InvalidState, target, message.to_owned()));
+    }
+    let has_key = |owner: Uid| pipe.view.keys.key_of(owner).is_some();
+    let keeper = pipe.view.queue_of(own).map(|it| it.uid).or_else(|| pipe.view.bus_of(own).map(|it| it.uid));
+    let from = source.local_arn().and_then(|arn| pipe.view.queue_of(arn));
+    if from.is_some_and(|it| has_key(it.uid)) && keeper.is_some_and(|it| !has_key(it)) {
+        let message = "The source has a customer-managed key, and the target has none. Denying or disabling that key \
+                       does not affect what the pipe has delivered. Give the target a key.";
         all.push(warning(Reason::InvalidState, target, message.to_owned()));
     }
     if source.local_arn().is_some_and(|queue| leads_to(pipe.view, own, queue)) {

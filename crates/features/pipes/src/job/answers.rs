@@ -1,8 +1,9 @@
 //! Decides what the answer of a target means for the records that it was sent.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use bascule_model::target::Route;
 use bascule_routing::error::EntryError;
@@ -71,6 +72,14 @@ pub(super) fn failed_names(answer: &[u8], is_known: impl Fn(&str) -> bool) -> Op
     }
 }
 
+/// Whether the answer has any `batchItemFailures`. For an enrichment, or a single record, their names do not matter.
+pub(super) fn names_failures(answer: &[u8]) -> bool {
+    let answer = answer.strip_prefix("\u{feff}".as_bytes()).unwrap_or(answer);
+    let members = serde_json::from_slice::<BTreeMap<String, &RawValue>>(answer).unwrap_or_default();
+    let list = members.get("batchItemFailures").map(|list| serde_json::from_str::<Vec<&RawValue>>(list.get()));
+    list.is_some_and(|list| list.is_ok_and(|list| !list.is_empty()))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -92,6 +101,18 @@ mod tests {
         ] {
             let found = failed_names(answer.as_bytes(), |name| ["a", "b"].contains(&name));
             assert_eq!(found.map(String::from_iter).as_deref(), expected, "{answer}");
+        }
+    }
+
+    #[test]
+    fn only_a_list_with_items_names_failures() {
+        for (answer, expected) in [
+            (r#"{"batchItemFailures":[{"itemIdentifier":"a"}]}"#, true),
+            (r#"{"batchItemFailures":[]}"#, false),
+            (r#"[{"batchItemFailures":[1]}]"#, false),
+            ("batchItemFailures", false),
+        ] {
+            assert_eq!(names_failures(answer.as_bytes()), expected, "{answer}");
         }
     }
 

@@ -31,6 +31,10 @@ fn incomplete_answer() -> Setback {
     Setback::Failed(Failure::temporary(format!("the answer was cut off, or has more than {ANSWER_LIMIT_BYTES} bytes")))
 }
 
+fn named_as_failed() -> Setback {
+    Setback::Failed(Failure::temporary("the target named it in `batchItemFailures`".to_owned()))
+}
+
 impl<'a> Work<'a> {
     /// Returns the items of the enrichment's answer.
     pub(super) async fn enrich(&self, called: Called<'_>, items: &[Item<'a>]) -> Result<Vec<Item<'a>>, Setback> {
@@ -45,7 +49,12 @@ impl<'a> Work<'a> {
             let answer = AnswerSlot::default();
             self.call(called.1, items, Payload { body: body.into(), ..Payload::default() }, Some(&answer)).await?;
             let not_text = || Setback::Failed(Failure::temporary("the answer is not UTF-8".to_owned()));
-            Item::of_answer(items, answer.get().ok_or_else(incomplete_answer)?).ok_or_else(not_text)
+            let answer = answer.get().ok_or_else(incomplete_answer)?;
+            if answers::names_failures(answer) {
+                let why = "its answer has `batchItemFailures`, which fails all records of the call";
+                return Err(Setback::Failed(Failure::temporary(why.to_owned())));
+            }
+            Item::of_answer(items, answer).ok_or_else(not_text)
         };
         enrich.await.map_err(|mut setback| {
             match &mut setback {
@@ -81,11 +90,11 @@ impl<'a> Work<'a> {
         };
         match send.await {
             Ok(names) => {
-                let failed = || {
-                    Err(Setback::Failed(Failure::temporary("the target named it in `batchItemFailures`".to_owned())))
-                };
                 let named = (0..records.len()).filter(|at| names.contains(&records[*at].record.name));
-                [(None, Ok(Done::Delivered))].into_iter().chain(named.map(|at| (Some(at), failed()))).collect()
+                [(None, Ok(Done::Delivered))]
+                    .into_iter()
+                    .chain(named.map(|at| (Some(at), Err(named_as_failed()))))
+                    .collect()
             }
             Err(setback) => vec![(None, Err(setback))],
         }
@@ -104,7 +113,13 @@ impl<'a> Work<'a> {
             deduplication_id: deduplication_id.as_deref().and_then(key_of_text).unwrap_or_default(),
             ..Payload::default()
         };
-        self.call(callee, items, payload, None).await.map(|()| Done::Delivered)
+        let answer = stage.arn.resource_of("events", "api-destination").map(|_| AnswerSlot::default());
+        self.call(callee, items, payload, answer.as_ref()).await?;
+        // Most webhooks know nothing of this member, so any other answer is a success.
+        match answer.as_ref().and_then(|slot| slot.get()).is_some_and(|answer| answers::names_failures(answer)) {
+            true => Err(named_as_failed()),
+            false => Ok(Done::Delivered),
+        }
     }
 
     /// A bus in AWS takes a whole event.
@@ -142,6 +157,10 @@ impl<'a> Work<'a> {
         if target.arn.service() == "bascule" {
             payload.ordering_key = own_key.unwrap_or_default();
         }
+        // Such records must not reach a log file in plain text.
+        let (view, source) = (&self.permits.view, self.permits.source.target.local_arn());
+        payload.had_customer_key =
+            source.and_then(|arn| view.queue_of(arn)).is_some_and(|queue| view.keys.key_of(queue.uid).is_some());
         let event = self.event_around(first, id, &key).into();
         let call = UnstoredCall {
             permit: self.permit(callee, None)?,

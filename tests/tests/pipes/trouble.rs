@@ -1,0 +1,138 @@
+//! A pipe that may not or cannot work confirms nothing, says why, and goes on by itself afterwards.
+
+use anyhow::Context as _;
+use bascule_api::iam::v1::{DeleteRolePolicyRequest, DeleteRoleRequest, PutRolePolicyRequest};
+use bascule_api::v1::{
+    CreateEncryptionKeyRequest, CreatePipeRequest, CreateQueueRequest, DeleteQueueRequest, DisableEncryptionKeyRequest,
+    EnableEncryptionKeyRequest, PipeHealth, RedrivePolicy, StopPipeRequest,
+};
+use bascule_tests::client::{Client, reason};
+use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::pipes::{bus_arn, pipe};
+use bascule_tests::principals::{allow, document, trust};
+use bascule_tests::wait::{self, WAIT_TIMEOUT};
+use bascule_tests::{Outcome, skip, small_disk};
+
+use super::queues::{messages, quick_queue};
+
+/// Waits until the pipe is blocked for a reason with these words.
+async fn blocked(client: &Client, words: &str) -> Outcome {
+    client.pipe_until("p", |it| it.health() == PipeHealth::Blocked && it.problem.contains(words)).await.map(drop)
+}
+
+async fn arrives(client: &Client, body: &str) -> Outcome {
+    let found: Vec<_> = client.drain_at_least("out", 1).await?.into_iter().map(|it| it.body).collect();
+    assert_eq!(found, [body]);
+    client.pipe_until("p", |it| it.health() == PipeHealth::Ok && it.backlog == Some(0)).await.map(drop)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_revoked_role_a_disabled_key_and_a_missing_target_lose_nothing() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    let (mut roles, mut keys, mut queues) =
+        (client.session().roles(), client.session().encryption_keys(), client.session().queues());
+    keys.create_encryption_key(CreateEncryptionKeyRequest { name: "k".into(), ..Default::default() }).await?;
+    let out = CreateQueueRequest { name: "out".into(), kms_key_identifier: "k".into(), ..Default::default() };
+    let to = queues.create_queue(out).await?.into_inner().queue.unwrap_or_default().arn;
+    // A pipe that received a message again while it is blocked would move it here.
+    let redrive = RedrivePolicy { dead_letter_target_arn: client.queue("failed").await?, max_receive_count: 2 };
+    let (role, from) = (client.pipe_role("r").await?, quick_queue(&client, "in", Some(redrive)).await?);
+    client
+        .create_pipe(CreatePipeRequest { input_template: "<$.body>".into(), ..pipe("p", (&from, &to), &role) })
+        .await?;
+
+    for action in ["sqs:ReceiveMessage", "sqs:DeleteMessage", "sqs:SendMessage"] {
+        let (role_name, policy_name) = ("r".to_owned(), "deny".to_owned());
+        let deny = PutRolePolicyRequest { policy_document: document(&[("Deny", action, "*")]), ..Default::default() };
+        roles
+            .put_role_policy(PutRolePolicyRequest {
+                role_name: role_name.clone(),
+                policy_name: policy_name.clone(),
+                ..deny
+            })
+            .await?;
+        blocked(&client, action).await?;
+        client.send_all("in", &messages(&[action])).await?;
+        assert_eq!(client.drain("out").await?, []);
+        roles.delete_role_policy(DeleteRolePolicyRequest { role_name, policy_name, ..Default::default() }).await?;
+        arrives(&client, action).await?;
+    }
+
+    keys.disable_encryption_key(DisableEncryptionKeyRequest { name: "k".into(), ..Default::default() }).await?;
+    client.send_all("in", &messages(&["key"])).await?;
+    blocked(&client, "disabled").await?;
+    keys.enable_encryption_key(EnableEncryptionKeyRequest { name: "k".into(), ..Default::default() }).await?;
+    arrives(&client, "key").await?;
+
+    let back = CreatePipeRequest { validate_only: true, ..pipe("back", (&to, &from), &role) };
+    let warnings = client.create_pipe(back).await?.warnings;
+    assert!(warnings.iter().any(|it| it.warning_message.contains("customer-managed key")), "{warnings:?}");
+
+    let deleted =
+        queues.delete_queue(DeleteQueueRequest { queue_name: "out".into(), ..Default::default() }).await?.into_inner();
+    assert!(format!("{deleted:?}").contains("the target of pipe `p`"), "{deleted:?}");
+    blocked(&client, "`out` does not exist").await?;
+    client.send_all("in", &messages(&["missing"])).await?;
+    client.queue("out").await?;
+    arrives(&client, "missing").await?;
+    assert_eq!(client.drain("failed").await?, []);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_disk_confirms_nothing() -> Outcome {
+    if let Some(reason) = small_disk::unavailable_reason() {
+        return Ok(skip("pipes::trouble::a_full_disk_confirms_nothing", &reason)?);
+    }
+    let home = tempfile::tempdir()?;
+    let daemon = Daemon::start(&small_disk::options(home.path(), 512)?)?;
+    let client = Client::operator(&daemon).await?;
+    let (role, from) = (client.pipe_role("r").await?, quick_queue(&client, "in", None).await?);
+    client.archive("all", "default", "").await?;
+    client.send_all("in", &messages(&["1", "2"])).await?;
+    small_disk::fill(&daemon, 40 << 20)?;
+    wait::until("a refused put", WAIT_TIMEOUT, async || Ok(client.send_all("in", &messages(&["more"])).await.err()))
+        .await?;
+    client.create_pipe(pipe("p", (&from, &bus_arn("default")), &role)).await?;
+    blocked(&client, "disk").await?;
+    assert_eq!((client.pipe_status("p").await?.delivered, client.archive_totals("all").await?.0), (0, 0));
+    small_disk::free(&daemon)?;
+    let status = client.pipe_until("p", |it| it.health() == PipeHealth::Ok && it.backlog == Some(0)).await?;
+    assert!(status.delivered >= 2 && client.archive_totals("all").await?.0 >= 2, "{status:?}");
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipe_needs_a_role_that_trusts_it_and_stops_without_one() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    let (from, to) = (client.queue("in").await?, client.queue("out").await?);
+    let of_rules = client.role("rules", &trust(r#"{"Service":"events.amazonaws.com"}"#), &allow("*", "*")).await?;
+    let role = client.role("r", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), &allow("sqs:SendMessage", "*")).await?;
+    for (request, expected) in [
+        (pipe("p", (&from, &to), &of_rules), "pipes.amazonaws.com"),
+        (pipe("p", (&from, &to), ""), "needs a role"),
+        (pipe("p", (&from, &from), &role), "its own source"),
+        (pipe("p", (&from, "arn:aws:lambda:us-east-1:000000000000:function:f"), &role), "No connection reaches"),
+        (
+            pipe("p", (&from, "arn:aws:bascule:us-east-1:000000000000:target/response/revoke-role-sessions"), &role),
+            "only a rule",
+        ),
+    ] {
+        let refused = client.session().pipes().create_pipe(request).await.err().context(expected)?;
+        assert!(refused.message().contains(expected), "{}: {}", reason(&refused), refused.message());
+    }
+    let warnings = client.create_pipe(pipe("p", (&from, &to), &role)).await?.warnings;
+    assert!(warnings.len() == 1 && warnings[0].warning_message.contains("sqs:ReceiveMessage"), "{warnings:?}");
+    let (role_name, policy_name) = ("r".to_owned(), "test".to_owned());
+    client
+        .session()
+        .roles()
+        .delete_role_policy(DeleteRolePolicyRequest { role_name, policy_name, ..Default::default() })
+        .await?;
+    client.session().roles().delete_role(DeleteRoleRequest { role_name: "r".into(), ..Default::default() }).await?;
+    blocked(&client, "does not exist").await?;
+    client.session().pipes().stop_pipe(StopPipeRequest { name: "p".into(), ..Default::default() }).await?;
+    daemon.end()
+}
