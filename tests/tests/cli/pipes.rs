@@ -83,7 +83,8 @@ async fn one_command_pushes_a_queue_to_a_url_and_a_failing_record_is_explained()
     check(
         &terminal,
         &[
-            ("queue create jobs", 0, "created"),
+            ("encryption-key create k", 0, "created"),
+            ("queue create jobs --kms-key-identifier k", 0, "created"),
             ("pipe push jobs --url ftp://localhost", 3, "InvocationEndpoint"),
             (&format!("{} --max-concurrency 999", push("/ok/plain")), 3, "999"),
             ("connection list", 0, "no connections"),

@@ -14,7 +14,7 @@ use bascule_tests::archives::everything;
 use bascule_tests::chance::now_s;
 use bascule_tests::client::{Client, secret};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::nodes::{Nodes, Plan};
+use bascule_tests::nodes::{Nodes, Plan, Ways};
 use bascule_tests::peers::broker::login;
 use bascule_tests::peers::installed;
 use bascule_tests::peers::postgres::{Server, Settings};
@@ -341,7 +341,8 @@ async fn rows_reach_a_bus_once_and_in_order_through_kills_and_restarts() -> Outc
     let Some(installed) = installed("postgres") else {
         return Ok(skip("pipes::outbox::rows_reach_a_bus", NOT_INSTALLED)?);
     };
-    let (mut server, mut nodes) = (with_outbox(&installed)?, Nodes::form(&Plan::zones(3)).await?);
+    let (mut server, mut nodes) =
+        (with_outbox(&installed)?, Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(3) }).await?);
     let connection_arn = connection(&nodes.client(1).await?, "app", login("app", "secret"), None).await?;
     let source = CreatePipeRequest { source: server.url(), connection_arn, plaintext: true, ..Default::default() };
     kit::endure(&mut nodes, source, &mut server).await?;

@@ -140,14 +140,12 @@ async fn a_failing_message_holds_back_only_its_group_until_its_queue_moves_it() 
         .create_pipe(CreatePipeRequest { http_parameters, input_template, ..pipe("p", (&queue, &hook), &role) })
         .await?;
     let message = |name: &str, status: u16| (name[..1].to_owned(), json!({"name": name, "status": status}).to_string());
-    client
-        .send_all("in.fifo", &[message("a1", 200), message("a2", 500), message("b1", 200), message("b2", 200)])
-        .await?;
-    let status = client.pipe_until("p", |it| it.failing_count == 1 && it.delivered == 3).await?;
+    let sent = [("a1", 200), ("a2", 500), ("a3", 200), ("b1", 200), ("b2", 200)];
+    client.send_all("in.fifo", &sent.map(|(name, status)| message(name, status))).await?;
+    let status = client.pipe_until("p", |it| it.failing_count == 1 && it.delivered >= 3).await?;
     assert!(status.health() == PipeHealth::Retrying && status.problem.contains("500"), "{status:?}");
     let moved = client.drain_at_least("failed.fifo", 1).await?;
     assert!(moved[0].body.contains("a2") && receiver.at("/status/500")?.len() == 3);
-    client.send_all("in.fifo", &[message("a3", 200)]).await?;
     let mut bodies = bodies_at(&receiver, "/status/200", 4).await?;
     bodies.sort_by_key(|name| name[..1].to_owned());
     assert_eq!(bodies, ["a1", "a3", "b1", "b2"]);

@@ -45,7 +45,8 @@ type ConsoleClient interface {
 	// The console's pages need these permissions:
 	//
 	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes` and
+	//   `pipes:DescribePipe`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
 	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
@@ -55,6 +56,7 @@ type ConsoleClient interface {
 	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
 	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
 	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	// - Pipes: `pipes:ListPipes` and `pipes:DescribePipe`.
 	// - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
 	//   and `events:ListConnections`.
 	// - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
@@ -77,6 +79,7 @@ type ConsoleClient interface {
 	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
 	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
 	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	// - Pipes: start, stop and delete.
 	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
 	// - Webhook sources: create, edit, pause, resume, replace the secret and delete.
 	// - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.
@@ -136,7 +139,8 @@ type ConsoleServer interface {
 	// The console's pages need these permissions:
 	//
 	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups` and `bascule:ListValidators`.
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes` and
+	//   `pipes:DescribePipe`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
 	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
@@ -146,6 +150,7 @@ type ConsoleServer interface {
 	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
 	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
 	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
+	// - Pipes: `pipes:ListPipes` and `pipes:DescribePipe`.
 	// - Destinations: `events:ListApiDestinations`, `events:DescribeApiDestination`, `bascule:ListServiceDestinations`
 	//   and `events:ListConnections`.
 	// - Webhook sources: `bascule:ListWebhookSources` and `bascule:DescribeWebhookSource`.
@@ -168,6 +173,7 @@ type ConsoleServer interface {
 	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
 	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
 	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
+	// - Pipes: start, stop and delete.
 	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
 	// - Webhook sources: create, edit, pause, resume, replace the secret and delete.
 	// - Validators: create, edit and delete. Validate quarantined events again, release them or discard them.

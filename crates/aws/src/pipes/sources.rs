@@ -183,7 +183,7 @@ pub(super) fn shown(pipe: &Pipe) -> Value {
         "Credentials": login.map(|&(member, _)| json!({ member: as_secret(&pipe.connection_arn) })),
         "TopicName": pipe.topic,
         "ConsumerGroupID": pipe.consumer_group,
-        "AdditionalBootstrapServers": Some(&pipe.additional_addresses).filter(|_| name == KAFKA),
+        "AdditionalBootstrapServers": (name == KAFKA).then_some(&pipe.additional_addresses),
         "StartingPosition": match pipe.starting_position() {
             PipeStartingPosition::Unspecified => "",
             PipeStartingPosition::TrimHorizon => "TRIM_HORIZON",

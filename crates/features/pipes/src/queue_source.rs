@@ -7,7 +7,7 @@
 
 mod record;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,6 +57,8 @@ struct State {
 
 struct OpenMessage {
     id: String,
+    /// Empty in a standard queue.
+    fifo_group: String,
     receipt: String,
     hidden_since: BootMillis,
 }
@@ -65,6 +67,17 @@ impl State {
     fn close(&mut self, handles: &[Handle]) -> Vec<String> {
         let closed: Vec<_> = handles.iter().filter_map(|handle| self.open.remove(handle)).collect();
         closed.into_iter().inspect(|it| _ = self.handles.remove(&it.id)).map(|it| it.receipt).collect()
+    }
+
+    /// Returns the receipts of the messages that only wait behind the failed one of their group. Their receive must not
+    /// count, or the queue's redrive policy would move them although they were never sent.
+    fn close_failed(&mut self, handles: &[Handle]) -> Vec<String> {
+        let mut groups = HashSet::new();
+        let group_of = |handle| self.open.get(handle).map(|it| it.fifo_group.as_str()).filter(|it| !it.is_empty());
+        let (untried, failed): (Vec<Handle>, Vec<_>) =
+            handles.iter().partition(|handle| group_of(*handle).is_some_and(|group| !groups.insert(group)));
+        self.close(&failed);
+        self.close(&untried)
     }
 }
 
@@ -123,6 +136,7 @@ impl QueueSource {
 
     fn opened(&self, messages: Vec<QueueMessage>, calls: usize) -> Vec<Record> {
         let (mut state, hidden_since) = (self.state.lock(), self.pipe.now());
+        let is_fifo = self.queue.resource().ends_with(".fifo");
         let bytes: usize = messages.iter().map(|it| it.body.len()).sum();
         state.is_busy =
             messages.len() * 2 > calls * CALL_MESSAGES && bytes / calls < FETCH_LIMIT_BYTES / PARALLEL_LIMIT_CALLS;
@@ -133,7 +147,8 @@ impl QueueSource {
             state.last_handle += 1;
             let handle = known.unwrap_or(Handle(state.last_handle));
             state.handles.insert(id.clone(), handle);
-            state.open.insert(handle, OpenMessage { id, receipt, hidden_since });
+            let fifo_group = if is_fifo { message.message_group_id.clone() } else { String::new() };
+            state.open.insert(handle, OpenMessage { id, fifo_group, receipt, hidden_since });
             known.is_none().then(|| record::of(message, handle, &self.queue))
         });
         each.collect()
@@ -186,8 +201,11 @@ impl Source for QueueSource {
     }
 
     fn release<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, SourceResult<()>> {
-        self.state.lock().close(handles);
-        Box::pin(std::future::ready(Ok(())))
+        let untried = self.state.lock().close_failed(handles);
+        Box::pin(async move {
+            self.change_visibility(untried, 0).await;
+            Ok(())
+        })
     }
 
     fn keep_open(&self) -> PortFuture<'_, SourceResult<()>> {

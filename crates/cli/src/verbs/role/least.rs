@@ -79,6 +79,7 @@ impl Purpose<'_> {
                 Error::Argument { flag: "--create-role", problem }
             })
         });
+        let statements = statements.chain(decrypt_statement(self.reads).map(Ok));
         Ok(document(&statements.collect::<Result<Vec<_>, _>>()?))
     }
 
@@ -155,6 +156,15 @@ fn read_statement(text: &str) -> Option<Value> {
     let arn = Arn::parse("Arn", text).ok().filter(|_| !text.contains(['*', '?', '$']))?.canonical();
     let actions = if arn.service() == "sqs" { json!(QUEUE_ACTIONS) } else { json!(USE_CONNECTION) };
     Some(json!({"Effect": "Allow", "Action": actions, "Resource": [arn.to_string()]}))
+}
+
+/// A message can have the key of its queue, or of any bus that it came from. The role reads only this queue, so the
+/// statement opens no other data.
+fn decrypt_statement(source: &str) -> Option<Value> {
+    let scope = Arn::parse("Arn", source).ok().filter(|arn| arn.service() == "sqs")?.scope()?;
+    let condition = json!({"StringEquals": {"kms:ViaService": format!("sqs.{}.amazonaws.com", scope.region())}});
+    let keys = names::arn(&scope, "kms", "key/*");
+    Some(json!({"Effect": "Allow", "Action": "kms:Decrypt", "Resource": [keys], "Condition": condition}))
 }
 
 /// Allows what a delivery to this ARN needs.

@@ -41,7 +41,7 @@ pub(super) fn of(message: QueueMessage, handle: Handle, queue: &Arn) -> Record {
         "eventSourceARN": queue.to_string(),
         "awsRegion": queue.region(),
     });
-    let key = Some(message.message_group_id).filter(|_| queue.resource().ends_with(".fifo"));
+    let key = queue.resource().ends_with(".fifo").then_some(message.message_group_id);
     Record {
         handle,
         identity: Some(message.message_id.clone()),

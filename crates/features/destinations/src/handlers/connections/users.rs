@@ -31,12 +31,14 @@ pub(super) fn check_login(view: &View, stored: &Connection, new: &Auth) -> Resul
     let mut users = view.users_of(stored.account, stored.uid);
     if let Some(user) = users.find(|user| !fits(view, &user.kind, &user.name, new.kind(), claim.as_ref())) {
         let (name, login) = (&user.name, describe_unfit(&user.name, new.kind()));
-        let reason = format!("is used by destination `{name}`, which cannot use {login}: create another connection");
+        let reason =
+            format!("is used by {} `{name}`, which cannot use {login}: create another connection", noun(&user.kind));
         return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
     }
     // Such a destination and its targets were stored without the permission that AWS credentials need.
     if let Some(user) = view.users_of(stored.account, stored.uid).find(|_| claim.is_some() && stored.claim.is_none()) {
-        let reason = format!("is used by destination `{}`: for AWS credentials, create another connection", user.name);
+        let reason =
+            format!("is used by {} `{}`: for AWS credentials, create another connection", noun(&user.kind), user.name);
         return Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason));
     }
     let is_unreachable = |user: &User<'_>| {
@@ -57,6 +59,10 @@ pub(super) fn check_tls(view: &View, stored: &Connection) -> Result<(), Fault> {
     let Some(user) = users.find(|user| fields::decode(&user.spec).is_ok_and(|it| is_plain(&it))) else { return Ok(()) };
     let reason = format!("is used by destination `{}`, which has no TLS: first give it an `https://` URL", user.name);
     Err(Fault::invalid_state(Kind::Connection, stored.name.to_string(), reason))
+}
+
+fn noun(kind: &str) -> &'static str {
+    if kind == PIPE.kind { "pipe" } else { "destination" }
 }
 
 fn used_by(
