@@ -67,7 +67,11 @@ async fn commands_manage_pipes() -> Outcome {
     assert_eq!(found, json!([null, null, 2, "RUNNING"]), "{it}");
     let role = it["RoleArn"].as_str().and_then(|arn| arn.rsplit('/').next()).context("no role")?;
     let shown = answer(&terminal, &format!("role show {role}"), 0)?.to_string();
-    assert!(shown.contains(":pipe/p") && shown.contains("sqs:DeleteMessage") && !shown.contains('*'), "{shown}");
+    assert!(
+        shown.contains(":pipe/p") && shown.contains("sqs:DeleteMessage") && shown.contains("kms:ViaService"),
+        "{shown}"
+    );
+    assert!(!shown.replace(":key/*", "").contains('*'), "{shown}");
     check(&terminal, &[(&format!("role delete-policy {role} --policy-name invoke"), 0, "")])?;
     status_when(&terminal, "p", "BLOCKED").await?;
     check(&terminal, &[("pipe status p", 1, "why:"), ("pipe delete p", 0, "deleted"), ("pipe list", 0, "no pipes")])

@@ -91,6 +91,7 @@ impl Queries {
 
 /// Reads the rows whose positions `chosen` returns, in order. The recursion ends at the limit on bytes; a window
 /// function would first turn the details of all rows into text. `OFFSET 0` keeps each from being converted twice.
+/// Without `stored.`, a column that the table lacks would be read from `walk`.
 fn read(table: &OutboxTable, key: &str, chosen: &str) -> String {
     let (source_chars, detail_type_chars) = (SOURCE_LIMIT_CHARS + 1, DETAIL_TYPE_LIMIT_CHARS + 1);
     format!(
@@ -102,11 +103,11 @@ fn read(table: &OutboxTable, key: &str, chosen: &str) -> String {
                 next.ordering_key, next.source, next.detail_type, next.created, octet_length(next.detail),
                 CASE WHEN octet_length(next.detail) <= {RECORD_LIMIT_BYTES} THEN next.detail END
             FROM walk, LATERAL (
-                SELECT position, id::text, {key} COLLATE \"default\" AS ordering_key,
-                    left(source, {source_chars}) COLLATE \"default\" AS source,
-                    left(detail_type, {detail_type_chars}) COLLATE \"default\" AS detail_type,
-                    {CREATED} AS created, detail::text COLLATE \"default\" AS detail
-                FROM {table} WHERE position = (SELECT positions FROM chosen)[number + 1] OFFSET 0
+                SELECT position, stored.id::text, {key} COLLATE \"default\" AS ordering_key,
+                    left(stored.source, {source_chars}) COLLATE \"default\" AS source,
+                    left(stored.detail_type, {detail_type_chars}) COLLATE \"default\" AS detail_type,
+                    {CREATED} AS created, stored.detail::text COLLATE \"default\" AS detail
+                FROM {table} AS stored WHERE position = (SELECT positions FROM chosen)[number + 1] OFFSET 0
             ) AS next
             WHERE number < $3::integer AND total < {FETCH_LIMIT_BYTES}
         )
