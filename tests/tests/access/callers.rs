@@ -117,6 +117,7 @@ fn names_action_and_resource(method: &str, status: &Status) -> Outcome {
         "schemas",
         "logs",
         "scheduler",
+        "pipes",
     ];
     ensure!(service.is_some_and(|service| known.contains(&service)), "{method}: {action}");
     ensure!(resource == "*" || resource.starts_with("arn:aws:"), "{method}: {resource}");
