@@ -109,7 +109,7 @@ impl Bench {
 
     async fn beside_bento(&self) -> Outcome {
         let (bento, proxy, mut out) = (installed("bento")?, Proxy::start()?, io::stdout());
-        let server = nats::Server::start(proxy.address(), &installed("nats")?, "", json!({}))?;
+        let server = nats::Server::start(proxy.address(), &installed("nats")?, "", json!({"headers": true}))?;
         server.produce(&(0..self.records as u64).map(|seed| order(seed, 1_024)).collect::<Vec<_>>())?;
         let source = CreatePipeRequest {
             connection_arn: self.client.connection("nats", Method::None(NoAuthorization {})).await?,
