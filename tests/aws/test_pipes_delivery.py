@@ -113,6 +113,16 @@ def test_a_function_need_not_be_waited_for(functions, new_pipe, source):
     assert functions.calls_of(function) == [("Event", ["hello"])]
 
 
+def test_a_function_can_get_the_form_of_an_event_source_mapping(daemon, pipes, functions, new_pipe, source):
+    function = functions.add(lambda _: None)
+    name = new_pipe(source.arn, function, DesiredState="STOPPED", TargetParameters={"InputTemplate": "<$.body.n>"})
+    daemon.bascule("pipe", "update", name, "--wrap-records")
+    pipes.start_pipe(Name=name)
+    send(source, {"n": 1})
+    await_empty(source)
+    assert functions.calls_of(function) == [("RequestResponse", {"Records": [1]})]
+
+
 def test_the_answer_of_an_enrichment_replaces_the_records(sqs, functions, new_pipe, source):
     target, function = Inbox(sqs), functions.add(lambda items: [{"twice": it["n"] * 2} for it in items if it["n"] != 2])
     new_pipe(

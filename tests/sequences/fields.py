@@ -260,7 +260,7 @@ SELDOM = [
     "fifo_throughput_limit content_based_deduplication message_deduplication_id",
     "receive_request_attempt_id",
     # A pipe refuses each of these with most targets.
-    "Pipes.event_source Pipes.detail_type event_resources event_time partition_key invocation_type",
+    "Pipes.event_source Pipes.detail_type event_resources event_time partition_key invocation_type wrap_records",
     "Pipes.http_parameters enrichment_http_parameters enrichment_input_template",
     # A put would store nothing.
     "attempt_id resolve",

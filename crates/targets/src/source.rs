@@ -120,7 +120,7 @@ pub trait Source: Send + Sync {
     /// one, and may return none before the wait is over.
     fn fetch<'a>(&'a self, fetch: &'a Fetch) -> PortFuture<'a, SourceResult<Vec<Record>>>;
 
-    /// Removes open records from the source for good. Those of one group are confirmed in their order.
+    /// Removes open records from the source permanently. Those of one group are confirmed in their order.
     fn confirm<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, SourceResult<()>>;
 
     /// Gives up open records, so that a later fetch returns them again. For a group, they are all its open records
@@ -135,6 +135,11 @@ pub trait Source: Send + Sync {
     /// Offers open records to the next reader at once, because the pipe is about to stop without having sent them.
     fn give_back<'a>(&'a self, _: &'a [Handle]) -> PortFuture<'a, ()> {
         Box::pin(std::future::ready(()))
+    }
+
+    /// Says why some records cannot be read now, although no call fails, and what to do.
+    fn delay(&self) -> Option<String> {
+        None
     }
 
     /// Asks how many records are not confirmed yet, open ones included.

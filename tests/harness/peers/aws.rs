@@ -258,7 +258,7 @@ fn serve(stream: &TcpStream, resource: Resource, state: &Mutex<State>, moto: Opt
         let staged = staged(&request, resource, &mut lock(state));
         let response = match (staged, moto) {
             (Some(response), _) => response,
-            (None, Some(moto)) => moto::in_order(request, resource).send(moto)?,
+            (None, Some(moto)) => moto::forward(&request, resource, moto)?,
             (None, None) => fake::answer(&request, resource, &mut lock(state))?,
         };
         response.write(stream)?;

@@ -1,7 +1,7 @@
 //! The test that every kind of source must pass: many records reach a bus through kills of nodes and restarts of the
 //! source. `bascule_tests::pipes` has the helpers for other tests.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
@@ -22,8 +22,6 @@ pub(super) trait Feeder {
     const PAYLOAD: &'static str;
     /// Whether the bus must get each record once, in the order of its key. Otherwise none may be lost.
     const IS_EXACT: bool;
-    /// The most records that the source can handle in the time of a test.
-    const LIMIT_RECORDS: u64 = u64::MAX;
 
     /// Adds records in order, each with its key and its JSON, and returns when the source has them all.
     async fn feed(&mut self, client: &Client, records: &[(String, String)]) -> Outcome;
@@ -56,7 +54,7 @@ pub(super) async fn endure<F: Feeder>(nodes: &mut Nodes, source: CreatePipeReque
         ..source
     };
     client.create_pipe(pipe).await?;
-    let per_round = records.min(F::LIMIT_RECORDS) / kills;
+    let per_round = records / kills;
     for round in 0..kills {
         let record = |n: u64| (format!("k{}", n % KEYS), json!({"n": n, "time": "2020-01-01T00:00:00Z"}).to_string());
         let batch: Vec<_> = (round * per_round..(round + 1) * per_round).map(record).collect();
@@ -79,8 +77,8 @@ pub(super) async fn endure<F: Feeder>(nodes: &mut Nodes, source: CreatePipeReque
             let is_idle = status.health() == PipeHealth::Ok && status.backlog == Some(0);
             Ok((is_idle && client.archive_totals(PIPE).await?.0 >= total).then_some(()))
         });
-    drained.await.with_context(|| format!("{last:?}"))?;
-    check::<F>(&client, total).await
+    let drained = drained.await;
+    check::<F>(&client, total).await.and(drained).with_context(|| format!("{last:?}"))
 }
 
 async fn check<F: Feeder>(client: &Client, total: u64) -> Outcome {
@@ -90,6 +88,15 @@ async fn check<F: Feeder>(client: &Client, total: u64) -> Outcome {
         let number = serde_json::from_str::<Value>(&event.event)?["detail"]["n"].as_u64().context("no number")?;
         by_key.entry(number % KEYS).or_default().push(number);
     }
+    let arrived: BTreeSet<_> = by_key.values().flatten().collect();
+    let missing: Vec<_> = (0..total).filter(|number| !arrived.contains(number)).collect();
+    ensure!(
+        missing.is_empty(),
+        "{} records are missing, from {:?} to {:?}",
+        missing.len(),
+        missing.first(),
+        missing.last()
+    );
     for key in 0..KEYS {
         let (mut found, expected) = (by_key.remove(&key).unwrap_or_default(), (key..total).step_by(KEYS as usize));
         if !F::IS_EXACT {

@@ -219,8 +219,27 @@ async fn a_dead_letter_queue_takes_a_failing_row() -> Outcome {
         "detailType": "Order", "time": TIME, "detail": {"mark": "a1", "time": "x"},
     });
     assert_eq!(letter, record);
+    let status = shop.client.pipe_until("p", |it| it.dead_letters == 1).await?;
+    assert!(status.recent_dead_letters[0].name == id && status.last_error.contains("EventTime"), "{status:?}");
     assert_eq!(shop.marks(1, "").await?, ["a2"]);
     shop.has_rows(0).await?;
+    shop.daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_with_one_id_both_arrive_and_a_lock_on_one_is_named() -> Outcome {
+    let Some(installed) = installed("postgres") else { return Ok(skip("pipes::outbox::rows_with", NOT_INSTALLED)?) };
+    let shop = Shop::start(&installed).await?;
+    let same_id = "UPDATE bascule_outbox SET id = '11111111-1111-4111-8111-111111111111'";
+    shop.server.run(&format!("{} {} {same_id}", insert("a", "a1"), insert("a", "a2")))?;
+    let mut locker = shop.server.session()?;
+    locker.run("BEGIN; SELECT FROM bascule_outbox FOR UPDATE")?;
+    shop.client.create_pipe(shop.pipe.clone()).await?;
+    assert_eq!(shop.marks(2, "").await?, ["a1", "a2"]);
+    shop.client.pipe_until("p", |it| it.health() == PipeHealth::Retrying && it.problem.contains("a lock")).await?;
+    locker.run("COMMIT")?;
+    shop.has_rows(0).await?;
+    shop.client.pipe_until("p", |it| it.health() == PipeHealth::Ok).await?;
     shop.daemon.end()
 }
 

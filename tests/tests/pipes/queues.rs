@@ -179,6 +179,36 @@ async fn a_slow_target_gets_a_message_once_and_a_fifo_queue_keeps_its_groups() -
     daemon.end()
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn an_answer_that_reports_a_failure_or_is_broken_keeps_the_message() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let (client, receiver) = (Client::operator(&daemon).await?, Receiver::start(&daemon)?);
+    let (role, out) = (client.pipe_role("r").await?, client.queue("out").await?);
+    let echo = client.destination("echo", &receiver.url("/echo"), signing()).await?;
+    let failure = r#"{"batchItemFailures":[{"itemIdentifier":"x"}]}"#;
+    for (name, is_enrichment, answer, expected) in [
+        ("a", false, failure, "the target named it"),
+        ("b", true, failure, "its answer has `batchItemFailures`"),
+        ("c", true, "down for maintenance", "its answer is not JSON"),
+    ] {
+        let (queue, template) = (client.queue(name).await?, "<$.body>".to_owned());
+        let request = match is_enrichment {
+            true => CreatePipeRequest {
+                enrichment: echo.clone(),
+                enrichment_input_template: template,
+                ..pipe(name, (&queue, &out), &role)
+            },
+            false => CreatePipeRequest { input_template: template, ..pipe(name, (&queue, &echo), &role) },
+        };
+        client.create_pipe(request).await?;
+        client.send_all(name, &messages(&[answer])).await?;
+        let status = client.pipe_until(name, |it| it.problem.contains(expected)).await?;
+        assert_eq!((status.health(), status.delivered, status.filtered), (PipeHealth::Retrying, 0, 0));
+    }
+    assert_eq!(client.drain("out").await?, []);
+    daemon.end()
+}
+
 struct BuiltIn<const IS_FIFO: bool>;
 
 impl<const IS_FIFO: bool> BuiltIn<IS_FIFO> {

@@ -9,6 +9,7 @@ use bascule_tests::peers::aws::{Resource, SQS, SQS_FIFO, Server};
 use bascule_tests::peers::proxy::{FORWARD, Mode, Proxy};
 use bascule_tests::peers::{self, Behaviour, Peer};
 use bascule_tests::receiver::Receiver;
+use bascule_tests::wait::{self, LONG_PAUSE, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, skip};
 use serde_json::{Value, json};
 
@@ -71,11 +72,20 @@ impl<const IS_FIFO: bool> Sqs<IS_FIFO> {
 impl<const IS_FIFO: bool> Feeder for Sqs<IS_FIFO> {
     const PAYLOAD: &'static str = "body";
     const IS_EXACT: bool = IS_FIFO;
-    /// Each call of moto looks at all messages of the queue, and returns only one from a FIFO queue.
-    const LIMIT_RECORDS: u64 = if IS_FIFO { 400 } else { 4_000 };
 
+    /// Each call of moto looks at all messages of the queue, so that is kept short.
     async fn feed(&mut self, _: &Client, records: &[(String, String)]) -> Outcome {
-        self.send(records)
+        for some in records.chunks(100) {
+            wait::until_every(LONG_PAUSE, "a short queue", 4 * WAIT_TIMEOUT, async || {
+                let names = ["ApproximateNumberOfMessages"];
+                let reply = self.server.call_queue("GetQueueAttributes", json!({"AttributeNames": names}))?;
+                let count: u32 = reply["Attributes"][names[0]].as_str().unwrap_or_default().parse()?;
+                Ok((count <= 100).then_some(()))
+            })
+            .await?;
+            self.send(some)?;
+        }
+        Ok(())
     }
 
     /// Moto keeps nothing over a restart, so only its connections are cut.

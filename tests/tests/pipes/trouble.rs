@@ -4,9 +4,9 @@ use anyhow::Context as _;
 use bascule_api::iam::v1::{DeleteRolePolicyRequest, DeleteRoleRequest, PutRolePolicyRequest};
 use bascule_api::v1::{
     CreateEncryptionKeyRequest, CreatePipeRequest, CreateQueueRequest, DeleteQueueRequest, DisableEncryptionKeyRequest,
-    EnableEncryptionKeyRequest, PipeHealth, RedrivePolicy, StopPipeRequest,
+    EnableEncryptionKeyRequest, PipeHealth, RedrivePolicy, StopPipeRequest, UpdateEventBusRequest,
 };
-use bascule_tests::client::{Client, reason};
+use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::pipes::{bus_arn, pipe};
 use bascule_tests::principals::{allow, document, trust};
@@ -77,6 +77,26 @@ async fn a_revoked_role_a_disabled_key_and_a_missing_target_lose_nothing() -> Ou
     client.queue("out").await?;
     arrives(&client, "missing").await?;
     assert_eq!(client.drain("failed").await?, []);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_without_the_key_of_a_message_is_never_called_ok() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    let key = CreateEncryptionKeyRequest { name: "k".into(), ..Default::default() };
+    client.session().encryption_keys().create_encryption_key(key).await?;
+    let keyed =
+        UpdateEventBusRequest { name: "default".into(), kms_key_identifier: Some("k".into()), ..Default::default() };
+    client.session().event_buses().update_event_bus(keyed).await?;
+    client.queued("in", r#"{"source":["shop"]}"#).await?;
+    let role = client.role("r", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), &allow("sqs:*", "*")).await?;
+    let to = client.queue("out").await?;
+    let warnings = client.create_pipe(pipe("p", (&to.replace(":out", ":in"), &to), &role)).await?.warnings;
+    assert!(warnings.iter().any(|it| it.warning_message.contains("customer-managed key")), "{warnings:?}");
+    client.put_one(entry("shop", "Order", "{}")).await?;
+    let status = client.pipe_until("p", |it| it.last_error.contains("kms:Decrypt") && it.backlog == Some(1)).await?;
+    assert!(status.health() != PipeHealth::Ok && status.problem.contains("kms:Decrypt"), "{status:?}");
     daemon.end()
 }
 

@@ -150,6 +150,10 @@ impl Source for KafkaSource {
         Box::pin(std::future::ready(Ok(())))
     }
 
+    fn delay(&self) -> Option<String> {
+        self.consumer.partitions.lock().delay(self.consumer.topic.clock.boot())
+    }
+
     fn backlog(&self) -> PortFuture<'_, SourceResult<Backlog>> {
         Box::pin(async move {
             // A leader that does not answer counts with its last known end. Fetches report its failure.

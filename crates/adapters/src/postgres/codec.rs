@@ -123,7 +123,7 @@ pub(super) fn decode_tls_answer(input: &mut BytesMut) -> Result<Option<bool>, Ma
         Err(_) => Ok(None),
         Ok(b'S') => Ok(Some(true)),
         Ok(b'N') => Ok(Some(false)),
-        // Nobody has proved who sends an error at this point, so its text is not shown.
+        // The server is not authenticated yet, so the text of its error is not shown.
         Ok(_) => Err(Malformed("it does not answer the request for TLS as PostgreSQL does")),
     }
 }

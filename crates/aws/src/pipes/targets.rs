@@ -75,6 +75,7 @@ pub(super) fn read_target(mut params: Params, settings: &mut UpdatePipeRequest) 
         settings.partition_key = Some(stream.text_or_empty("PartitionKey")?);
         stream.finish()?;
     }
+    settings.wrap_records = arn.filter(|arn| block_of(arn) != Some(FUNCTION)).map(|_| false);
     settings.invocation_type = invocation_type(&mut params, arn)?.map(i32::from);
     params.finish()
 }

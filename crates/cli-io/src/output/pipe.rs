@@ -1,7 +1,7 @@
 //! Output for the status of a pipe, and for a record that it holds back.
 
 use bascule_api::time::millis;
-use bascule_api::v1::{GetPipeStatusResponse as Status, PipeHealth};
+use bascule_api::v1::{FailingRecord, GetPipeStatusResponse as Status, PipeHealth};
 use bascule_model::time::Millis;
 
 use crate::output::record::Record;
@@ -68,9 +68,12 @@ fn counts(status: &Status, since: Millis, now: Millis) -> Vec<(String, String)> 
     fields.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect()
 }
 
-/// Explains the event or record with this id, if it is among the pipe's failing records.
+/// Explains the event or record with this id, if it is among the pipe's failing records or recent dead letters.
 pub fn held(id: &str, status: &Status) -> Option<CommandOutput> {
-    let record = status.failing_records.iter().find(|it| !id.is_empty() && (it.event_id == id || it.name == id))?;
+    let has_id = |it: &&FailingRecord| !id.is_empty() && (it.event_id == id || it.name == id);
+    let Some(record) = status.failing_records.iter().find(has_id) else {
+        return status.recent_dead_letters.iter().find(has_id).map(|record| dead_letter(id, status, record));
+    };
     let since = record.since.as_ref().and_then(millis).unwrap_or_default().rfc3339_seconds();
     let summary = format!(
         "The record `{}` has been failing since {since}, with {} attempt(s) so far: {}",
@@ -81,6 +84,16 @@ pub fn held(id: &str, status: &Status) -> Option<CommandOutput> {
     let mut view = explanation(id, status, [&head, "RETRYING", "HELD_BY_PIPE", &summary, &advice]);
     view.json = view.json.record("Record", Record::of(record));
     Some(view)
+}
+
+fn dead_letter(id: &str, status: &Status, record: &FailingRecord) -> CommandOutput {
+    let (name, attempts, error) = (&record.name, record.attempts, &record.error);
+    let summary = format!("The record `{name}` went to the dead-letter queue after {attempts} attempt(s): {error}");
+    let advice = format!("Fix that cause, and send it again. `bascule pipe describe {}` names the queue.", status.name);
+    let head = format!("DEAD_LETTER in the pipe `{}` (DEAD_LETTER_OF_PIPE)", status.name);
+    let mut view = explanation(id, status, [&head, "DEAD_LETTER", "DEAD_LETTER_OF_PIPE", &summary, &advice]);
+    view.json = view.json.record("Record", Record::of(record));
+    view
 }
 
 /// Says that the pipe does not name this id among its failing records.
@@ -103,6 +116,9 @@ pub fn may_hold(status: &Status) -> Option<String> {
             status.problem
         )),
         _ if all > named as u64 => Some(format!("The pipe `{name}` names only {named} of its {all} failing records.")),
+        _ if status.dead_letters > status.recent_dead_letters.len() as u64 => {
+            Some(format!("The pipe `{name}` names only its newest dead letters. Look in its dead-letter queue."))
+        }
         _ => None,
     }
 }
@@ -118,7 +134,6 @@ fn explanation(id: &str, status: &Status, [head, outcome, reason, summary, advic
 #[cfg(test)]
 mod tests {
     use bascule_api::time::timestamp;
-    use bascule_api::v1::FailingRecord;
 
     use super::*;
     use crate::output::OutputFormat;
@@ -139,6 +154,7 @@ mod tests {
             running_since: start,
             failing_records: vec![FailingRecord { name, event_id, attempts: 3, error, since: start }],
             failing_count: 30,
+            recent_dead_letters: vec![FailingRecord { name: "m0".to_owned(), ..FailingRecord::default() }],
             ..Status::default()
         };
         for (view, format, expected) in [
@@ -149,6 +165,7 @@ mod tests {
             (status(&Status::default(), now), OutputFormat::Jsonl, r#""Health":"UNKNOWN""#),
             (held("e1", &retrying).unwrap(), OutputFormat::Table, "`m1` has been failing"),
             (held("m1", &retrying).unwrap(), OutputFormat::Jsonl, r#""Pipe":"p""#),
+            (held("m0", &retrying).unwrap(), OutputFormat::Table, "went to the dead-letter queue"),
             (not_held("m2", &retrying), OutputFormat::Table, "names only 1 of its 30"),
         ] {
             let found = text(&view, format);

@@ -42,9 +42,9 @@ impl<'a> Item<'a> {
         }
     }
 
-    /// Returns the items of an enrichment's answer to `asked`, or `None` if the answer is not UTF-8.
+    /// Returns the items of an enrichment's answer to `asked`, or `None` if the answer is not JSON.
     pub(crate) fn of_answer(asked: &[Self], answer: &[u8]) -> Option<Vec<Self>> {
-        let parts = answer_parts(str::from_utf8(answer).ok()?);
+        let parts = answer_parts(str::from_utf8(answer).ok()?)?;
         let (count, only) = (parts.len(), Some(asked).filter(|it| it.len() == 1).and_then(<[_]>::first));
         let identities = asked.iter().map(|it| it.identity.as_deref()).collect::<Option<Vec<_>>>();
         let of_all = identities.map(|all| content_id(all.join("\n").as_bytes()));
@@ -123,19 +123,18 @@ fn record_json(content: &Content, decodes: bool) -> String {
     }
 }
 
-/// As in AWS, `""`, `{}`, `[]` and `null` are empty answers. Text that is not JSON becomes a string.
-fn answer_parts(answer: &str) -> Vec<String> {
+/// As in AWS, `""`, `{}`, `[]` and `null` are empty answers. Other text, such as a proxy's error page, must not replace
+/// the records.
+fn answer_parts(answer: &str) -> Option<Vec<String>> {
     let answer = without_mark(answer);
     if let Ok(items) = serde_json::from_str::<Vec<&RawValue>>(answer) {
-        return items.into_iter().map(|item| item.get().to_owned()).collect();
+        return Some(items.into_iter().map(|item| item.get().to_owned()).collect());
     }
     let is_empty_object = answer.strip_prefix('{').is_some_and(|rest| rest.trim_start() == "}");
-    match answer {
-        _ if is_empty_object => Vec::new(),
-        "" | "null" | r#""""# => Vec::new(),
-        json if is_json(json) => vec![json.to_owned()],
-        text => vec![quoted(text)],
+    if is_empty_object || ["", "null", r#""""#].contains(&answer) {
+        return Some(Vec::new());
     }
+    is_json(answer).then(|| vec![answer.to_owned()])
 }
 
 #[cfg(test)]
@@ -187,7 +186,7 @@ pub(crate) mod tests {
             (1, "[]", ""),
             (1, "null", ""),
             (1, "[{}]", "k:{}"),
-            (1, "plain", r#"k:"plain""#),
+            (1, r#""plain""#, r#"k:"plain""#),
             (1, "[1,2]", "k:1 k:2"),
             (2, "[1,2]", "k:1 l:2"),
             (2, r#"{"a":1}"#, r#":{"a":1}"#),
@@ -195,6 +194,9 @@ pub(crate) mod tests {
             let items = Item::of_answer(&asked[..count], answer.as_bytes()).unwrap();
             let shown: Vec<_> = items.iter().map(|it| format!("{}:{}", it.key.unwrap_or(""), it.readable())).collect();
             assert_eq!(shown.join(" "), expected, "{answer}");
+        }
+        for broken in [&b"<html>"[..], br#"{"cut":"#, b"\xff"] {
+            assert!(Item::of_answer(&asked, broken).is_none());
         }
         let identity = |answer: &[u8]| Item::of_answer(&asked, answer).unwrap().remove(0).identity;
         assert_eq!(identity(b"[1,2]"), identity(b"[1,3]"));

@@ -53,8 +53,17 @@ struct Work<'a> {
     job: &'a Job,
 }
 
-/// Returns the outcome of each record, and whether the pipe must pause.
-pub(crate) async fn run(pipe: &Pipe, permits: &Permits, job: &Job) -> (Vec<Outcome>, Option<Blocked>) {
+/// What a job has done.
+pub(crate) struct Ended {
+    /// One for each record.
+    pub(crate) outcomes: Vec<Outcome>,
+    /// Set if the pipe must pause.
+    pub(crate) blocked: Option<Blocked>,
+    /// The position and the error of each record that went to the dead-letter queue.
+    pub(crate) dead_letters: Vec<(usize, String)>,
+}
+
+pub(crate) async fn run(pipe: &Pipe, permits: &Permits, job: &Job) -> Ended {
     let work = Work { pipe, permits, job };
     let (mut results, mut items, mut failed_group) = (Vec::with_capacity(job.records.len()), Vec::new(), None);
     for (at, open) in job.records.iter().enumerate() {
@@ -79,7 +88,7 @@ pub(crate) async fn run(pipe: &Pipe, permits: &Permits, job: &Job) -> (Vec<Outco
             results[*at] = combined(&results[*at], &result, owners.len() > 1);
         }
     }
-    Box::pin(work.move_dead_letters(&mut results)).await;
+    let dead_letters = Box::pin(work.move_dead_letters(&mut results)).await;
     let mut pause = None;
     let outcomes = results.into_iter().map(|result| match result {
         Ok(done) => Outcome::Done(done),
@@ -90,7 +99,7 @@ pub(crate) async fn run(pipe: &Pipe, permits: &Permits, job: &Job) -> (Vec<Outco
             Outcome::NotTried
         }
     });
-    (outcomes.collect(), pause)
+    Ended { outcomes: outcomes.collect(), blocked: pause, dead_letters }
 }
 
 /// Adds the result of one more item to that of its record. If it `is_shared`, it is not known which record is at fault.

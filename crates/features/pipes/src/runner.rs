@@ -41,7 +41,7 @@ pub(crate) async fn run(pipe: Arc<Pipe>, reporter: Reporter, mut stop: watch::Re
             Ok(()) => LEASE_CHECK_MS,
             Err(SourceError(why)) => {
                 failures = if pipe.now().since(began) >= STEADY_SESSION_MS { 1 } else { failures + 1 };
-                memory.reporter.block(why);
+                memory.reporter.source_failed(why);
                 backoff_ms(failures, REOPEN_LIMIT_MS)
             }
         };

@@ -17,7 +17,7 @@ use bascule_targets::source::{Backlog, Content, KEEP_OPEN_INTERVAL, Record, Sour
 use bascule_targets::source_login::LoginVersion;
 
 use crate::item::Item;
-use crate::job::{self, Blocked};
+use crate::job::{self, Blocked, Ended};
 use crate::limits::{
     ASKED_PAUSE_LIMIT_MS, BACKLOG_INTERVAL_MS, CHECK_INTERVAL_MS, REOPEN_LIMIT_MS, STOP_LIMIT_MS,
     UNCONFIRMED_LIMIT_RECORDS,
@@ -25,10 +25,12 @@ use crate::limits::{
 use crate::pipe::{Permits, Pipe};
 use crate::retries::backoff_ms;
 use crate::runner::Memory;
-use crate::window::{Done, Finished, Job, Open, Outcome, Verdict, Window};
+use crate::window::{Done, Finished, Job, Open, Verdict, Window};
 
 /// The pause after a change has interrupted a call, and between two looks at a lease that has lapsed.
 const SHORT_PAUSE_MS: u64 = 50;
+/// A confirmation that takes longer is named in the status.
+const SLOW_CONFIRMATION_MS: u64 = 5_000;
 /// The longest time between two questions to a source that does not tell its backlog. Each failure ends a session.
 const BACKLOG_RETRY_LIMIT_MS: u64 = 600_000;
 
@@ -47,7 +49,7 @@ enum Event {
     KeptOpen(SourceResult<()>),
     Counted(SourceResult<Backlog>),
     LoginRead(SourceResult<LoginVersion>),
-    JobEnded(Job, Vec<Outcome>, Option<Blocked>),
+    JobEnded(Job, Ended),
 }
 
 /// Why a session starts no more jobs.
@@ -71,6 +73,7 @@ struct Session<'a> {
     is_reading: bool,
     has_fetched: bool,
     confirming: Vec<Finished>,
+    confirming_since: BootMillis,
     /// When each is next due. `None` while it runs.
     keep_open_due: Option<BootMillis>,
     count_due: Option<BootMillis>,
@@ -111,6 +114,7 @@ pub(crate) async fn run(
         is_reading: false,
         has_fetched: false,
         confirming: Vec::new(),
+        confirming_since: now,
         keep_open_due: Some(now),
         count_due: Some(after(now, count_pause_ms)),
         report_due: after(now, CHECK_INTERVAL_MS / 4),
@@ -135,18 +139,21 @@ impl Session<'_> {
         self.renew_permits(now);
         if now >= self.report_due {
             self.report_due = after(now, CHECK_INTERVAL_MS);
+            let delay = self.delay(now);
+            self.may_have_backlog |= delay.is_some();
+            self.memory.reporter.set_delay(delay);
             self.memory.reporter.publish(&self.memory.retries, self.window.oldest());
         }
         let is_working = self.window.has_jobs();
         match self.ending {
             Some(Ending::Failed(_)) => return is_working.then_some(CHECK_INTERVAL_MS),
             Some(Ending::Orderly(deadline)) => {
-                self.confirm();
+                self.confirm(now);
                 return ((is_working || !self.confirming.is_empty()) && now < deadline).then(|| deadline.since(now));
             }
             None => {}
         }
-        self.confirm();
+        self.confirm(now);
         self.maintain(now);
         let mut due = self.report_due;
         if !self.window.is_empty() {
@@ -163,6 +170,13 @@ impl Session<'_> {
         self.start_jobs(now);
         self.read(now);
         Some(due.min(self.window.next_job_due().unwrap_or(due)).since(now))
+    }
+
+    /// Says why some records wait in a source that has not failed.
+    fn delay(&self, now: BootMillis) -> Option<String> {
+        let is_slow = !self.confirming.is_empty() && now.since(self.confirming_since) >= SLOW_CONFIRMATION_MS;
+        let slow = || "the source is slow to remove delivered records. Look for a lock or an overload there".to_owned();
+        self.open.source.delay().or_else(|| is_slow.then(slow))
     }
 
     fn renew_permits(&mut self, now: BootMillis) {
@@ -197,8 +211,8 @@ impl Session<'_> {
         while let Some(job) = self.window.next_job(&self.memory.retries, now) {
             let (pipe, permits) = (Arc::clone(self.pipe), Arc::clone(&self.permits));
             self.start(|_| async move {
-                let (outcomes, blocked) = job::run(&pipe, &permits, &job).await;
-                Event::JobEnded(job, outcomes, blocked)
+                let ended = job::run(&pipe, &permits, &job).await;
+                Event::JobEnded(job, ended)
             });
         }
     }
@@ -223,11 +237,11 @@ impl Session<'_> {
     }
 
     /// One confirmation runs at a time, which keeps their order and makes large ones under load.
-    fn confirm(&mut self) {
+    fn confirm(&mut self, now: BootMillis) {
         if !self.confirming.is_empty() {
             return;
         }
-        self.confirming = self.window.take_finished();
+        (self.confirming, self.confirming_since) = (self.window.take_finished(), now);
         let handles: Vec<_> = self.confirming.iter().map(|it| it.handle).collect();
         if !handles.is_empty() {
             self.start(|source| async move { Event::Confirmed(source.confirm(&handles).await) });
@@ -273,8 +287,11 @@ impl Session<'_> {
                     self.stop();
                 }
             }),
-            Event::JobEnded(job, outcomes, blocked) => {
+            Event::JobEnded(job, Ended { outcomes, blocked, dead_letters }) => {
                 let Memory { retries, reporter, .. } = self.memory;
+                for (at, why) in dead_letters {
+                    reporter.add_dead_letter(&job.records[at].record, job.failures + 1, why);
+                }
                 self.window.finish((job, outcomes), retries, &mut |outcome| reporter.count(outcome), now);
                 self.pause(blocked, now);
                 Ok(())
@@ -316,6 +333,7 @@ impl Session<'_> {
     }
 
     fn confirmed(&mut self) {
+        self.memory.reporter.source_works();
         self.window.closed(self.confirming.len());
         for identity in self.confirming.drain(..).filter_map(|it| it.identity) {
             self.memory.unconfirmed.remove(&identity);

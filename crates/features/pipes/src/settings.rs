@@ -45,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) target: Stage,
     /// Whether the target's answer can name failed records.
     pub(crate) reads_answer: bool,
+    /// Whether the target gets its array as the member `Records` of an object.
+    pub(crate) wraps_records: bool,
     pub(crate) event: EventSettings,
     /// The message group or partition key.
     pub(crate) key: Option<Parameter>,
@@ -123,6 +125,7 @@ impl Settings {
         Ok(Self {
             filters,
             reads_answer,
+            wraps_records: request.wrap_records,
             event: EventSettings::of(request)?,
             key: key.or(Parameter::parse("PartitionKey", &request.partition_key)?),
             deduplication_id: Parameter::parse("MessageDeduplicationId", &request.message_deduplication_id)?,
@@ -257,6 +260,7 @@ fn check_owners(request: &Request, target: &Arn, is_queue: bool) -> Result<(), F
             matches!(service, "lambda" | "states"),
             "a function or state machine as target",
         ),
+        ("WrapRecords", request.wrap_records, service == "lambda", "a function as target"),
         ("EnrichmentInputTemplate", !request.enrichment_input_template.is_empty(), has_enrichment, "an enrichment"),
         ("EnrichmentHttpParameters", has_http(&request.enrichment_http_parameters), has_enrichment, "an enrichment"),
         ("DeadLetterQueueArn", has_letters, !is_queue, not_a_queue),

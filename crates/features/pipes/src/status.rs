@@ -13,7 +13,7 @@ use bascule_model::id;
 use bascule_model::time::{BootMillis, Millis};
 use bascule_model::uid::{Uid, name_nodes};
 use bascule_ports::node_queries::{NodeQueries, Topic};
-use bascule_targets::source::Backlog;
+use bascule_targets::source::{Backlog, Record};
 use bascule_view::Resource;
 
 use crate::limits::{FAILING_LIMIT_RECORDS, NAMED_FAILING_LIMIT_RECORDS};
@@ -76,6 +76,11 @@ pub(crate) struct Reporter {
     status: Status,
     has_read: bool,
     blocked: Option<String>,
+    /// Why the last session failed, until a record is confirmed or the source is empty. A new session can begin well
+    /// and then meet the same problem.
+    unresolved: Option<String>,
+    /// Why some records wait in the source.
+    delay: Option<String>,
     /// Since when this node may not deliver, and whether its disk is the reason.
     node_wait: Option<(BootMillis, bool)>,
     /// The oldest record by the source's last count, or when the last session ended.
@@ -86,7 +91,17 @@ impl Reporter {
     pub(crate) fn new(pipe: &Arc<Pipe>, board: &Arc<Board>) -> Self {
         let status = Status { running_since: Some(timestamp(pipe.context().clock.wall())), ..Status::default() };
         let (pipe, board) = (Arc::clone(pipe), Arc::clone(board));
-        Self { pipe, board, status, has_read: false, blocked: None, node_wait: None, oldest: None }
+        Self {
+            pipe,
+            board,
+            status,
+            has_read: false,
+            blocked: None,
+            unresolved: None,
+            delay: None,
+            node_wait: None,
+            oldest: None,
+        }
     }
 
     pub(crate) fn count(&mut self, outcome: &Outcome) {
@@ -106,6 +121,18 @@ impl Reporter {
         }
     }
 
+    pub(crate) fn add_dead_letter(&mut self, record: &Record, attempts: u32, error: String) {
+        self.note_error(&error);
+        let (name, event_id) = (record.name.clone(), self.event_id(record.identity.as_deref()));
+        let letter = FailingRecord { name, event_id, attempts, error, since: self.status.last_error_time };
+        self.status.recent_dead_letters.insert(0, letter);
+        self.status.recent_dead_letters.truncate(NAMED_FAILING_LIMIT_RECORDS);
+    }
+
+    fn event_id(&self, identity: Option<&str>) -> String {
+        identity.map(|identity| self.pipe.event_id(identity).to_string()).unwrap_or_default()
+    }
+
     fn note_error(&mut self, why: &str) {
         why.clone_into(&mut self.status.last_error);
         self.status.last_error_time = Some(timestamp(self.pipe.context().clock.wall()));
@@ -120,6 +147,20 @@ impl Reporter {
         (self.blocked, self.node_wait) = (Some(why), None);
     }
 
+    /// Notes why a session has ended or could not begin.
+    pub(crate) fn source_failed(&mut self, why: String) {
+        self.unresolved = Some(why.clone());
+        self.block(why);
+    }
+
+    pub(crate) fn source_works(&mut self) {
+        self.unresolved = None;
+    }
+
+    pub(crate) fn set_delay(&mut self, why: Option<String>) {
+        self.delay = why;
+    }
+
     pub(crate) fn unblock(&mut self) {
         (self.has_read, self.blocked) = (true, None);
     }
@@ -132,7 +173,8 @@ impl Reporter {
         self.node_wait = None;
     }
 
-    pub(crate) const fn set_backlog(&mut self, backlog: Backlog) {
+    pub(crate) fn set_backlog(&mut self, backlog: Backlog) {
+        self.unresolved.take_if(|_| backlog.records == 0);
         (self.status.backlog, self.oldest) = (Some(backlog.records), backlog.oldest);
     }
 
@@ -163,6 +205,10 @@ impl Reporter {
                 };
                 (PipeHealth::Retrying, format!("{more}record `{name}` is not delivered: {error}"))
             }
+            _ if let Some(why) = &self.delay => (PipeHealth::Retrying, why.clone()),
+            _ if let Some(why) = &self.unresolved => {
+                (PipeHealth::Retrying, format!("no record has been confirmed since this error: {why}"))
+            }
             _ if !self.has_read => (PipeHealth::Starting, String::new()),
             _ if self.status.unmatched > 0 && self.status.unmatched == self.status.delivered => {
                 (PipeHealth::Ok, "the bus has dropped every record, because no rule or archive matched it".to_owned())
@@ -178,7 +224,7 @@ impl Reporter {
         failing.sort_by_key(|it| it.since);
         let named = failing.iter().take(NAMED_FAILING_LIMIT_RECORDS).map(|it| FailingRecord {
             name: it.name.clone(),
-            event_id: it.identity.as_ref().map(|identity| self.pipe.event_id(identity).to_string()).unwrap_or_default(),
+            event_id: self.event_id(it.identity.as_deref()),
             attempts: it.attempts,
             error: it.why.clone(),
             since: Some(timestamp(Millis(wall.0.saturating_sub(now.since(it.since))))),

@@ -159,7 +159,7 @@ fn too_long() -> String {
     format!("the template makes more than {RENDERED_LIMIT_BYTES} bytes of the record")
 }
 
-/// Returns the name of the variable at the start of the text. Other text in angle brackets, such as markup, is none.
+/// Returns the name of the variable at the start of the text. Other text in angle brackets, such as markup, is no variable.
 fn variable_name(text: &str) -> Option<&str> {
     let inner =
         text.strip_prefix('<').filter(|it| it.starts_with("$.") || it.starts_with("$>") || it.starts_with("aws."));

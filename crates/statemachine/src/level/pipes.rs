@@ -59,6 +59,7 @@ pub const PIPE: ResourceLevels = ResourceLevels {
             "message_deduplication_id",
             "partition_key",
             "invocation_type",
+            "wrap_records",
             "dead_letter_queue_arn",
             "maximum_retry_attempts",
             "tags",

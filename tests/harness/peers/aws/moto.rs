@@ -1,6 +1,7 @@
 //! Runs moto's server, creates resources in it, and reads what they received.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
@@ -15,7 +16,7 @@ use serde_json::{Value, json};
 use crate::Outcome;
 use crate::peers::Arrival;
 use crate::peers::aws::fake::{arrival, bus_entry, items, record, text};
-use crate::peers::aws::wire::Request;
+use crate::peers::aws::wire::{Request, Response};
 use crate::peers::aws::{ACCOUNT, Resource, SQS_FIFO};
 use crate::process::Server;
 
@@ -188,17 +189,26 @@ impl Moto {
     }
 }
 
-/// Lets a receive from a FIFO queue take only one message. When the visibility timeout of several messages of a group
-/// has ended, moto returns the last of them first, which SQS never does.
-pub(super) fn in_order(mut request: Request, resource: Resource) -> Request {
-    if resource == SQS_FIFO
-        && request.header("x-amz-target") == "AmazonSQS.ReceiveMessage"
-        && let Ok(mut input) = serde_json::from_str::<Value>(&request.body)
-    {
-        input["MaxNumberOfMessages"] = 1.into();
-        request.body = input.to_string();
+/// Passes a request to moto. A receive from a FIFO queue keeps only one message of each group: when the visibility
+/// timeout of several has ended, moto returns the last of them first, which SQS never does.
+pub(super) fn forward(request: &Request, resource: Resource, moto: SocketAddr) -> Outcome<Response> {
+    let mut response = request.send(moto)?;
+    if resource != SQS_FIFO || request.header("x-amz-target") != "AmazonSQS.ReceiveMessage" || response.status != 200 {
+        return Ok(response);
     }
-    request
+    let (input, output): (Value, Value) = (serde_json::from_str(&request.body)?, serde_json::from_str(&response.body)?);
+    let mut groups = BTreeSet::new();
+    let (first, later): (Vec<_>, Vec<_>) =
+        items(&output, "Messages").iter().partition(|it| groups.insert(text(&it["Attributes"], "MessageGroupId")));
+    for message in later {
+        let mut give_back = request.clone();
+        give_back.headers.insert("x-amz-target".to_owned(), "AmazonSQS.ChangeMessageVisibility".to_owned());
+        let (queue, receipt) = (&input["QueueUrl"], &message["ReceiptHandle"]);
+        give_back.body = json!({"QueueUrl": queue, "ReceiptHandle": receipt, "VisibilityTimeout": 0}).to_string();
+        give_back.send(moto)?;
+    }
+    response.body = json!({"Messages": first}).to_string();
+    Ok(response)
 }
 
 /// Moto takes the service and the region from this header, and does not check its signature.

@@ -41,6 +41,10 @@ pub(super) const RETRY_MS: u64 = 250;
 pub(super) const PARTITION_PATIENCE_MS: u64 = 30_000;
 /// The same, while no leader answers. It is longer than `LONG_WAIT`, after which an idle leader answers.
 pub(super) const TOPIC_PATIENCE_MS: u64 = 5_000;
+/// How long a partition may fail before the status names it.
+pub(super) const USUAL_FAILURE_MS: u64 = 3_000;
+/// The same for an open transaction. It is the default of Kafka's `transaction.timeout.ms`.
+pub(super) const USUAL_TRANSACTION_MS: u64 = 60_000;
 /// How long a paused partition keeps its records in a full buffer.
 pub(super) const PAUSED_KEEP_MS: u64 = 1_000;
 /// How long one leader may delay a count of the backlog, or the start.

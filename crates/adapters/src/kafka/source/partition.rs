@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bascule_egress::Address;
 use bascule_model::time::{BootMillis, Millis};
-use bascule_targets::source::{Handle, Record};
+use bascule_targets::source::{Handle, Record, SourceError};
 
 use super::batch::{Batch, Damaged, Read};
 use super::record::{self, Origin};
@@ -17,6 +17,10 @@ pub(super) struct Partition {
     pub(super) next: Option<i64>,
     /// The last known end of what can be read.
     pub(super) end: i64,
+    /// The last known end, including open transactions.
+    pub(super) high_watermark: i64,
+    /// Since when the same open transaction has kept `end` from moving.
+    pub(super) held_since: Option<BootMillis>,
     /// The newest open request that asks for `next`.
     pub(super) request: Option<u64>,
     /// The turn in which a reply last brought something.
@@ -34,8 +38,9 @@ pub(super) struct Partition {
 }
 
 /// A run of failed requests.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug)]
 pub(super) struct Trouble {
+    pub(super) error: SourceError,
     pub(super) since: BootMillis,
     pub(super) retry_at: BootMillis,
 }
@@ -66,7 +71,7 @@ impl Partition {
     }
 
     pub(super) fn wants_more(&self, share_bytes: usize, now: BootMillis) -> bool {
-        let is_due = self.trouble.is_none_or(|trouble| trouble.retry_at <= now);
+        let is_due = self.trouble.as_ref().is_none_or(|trouble| trouble.retry_at <= now);
         is_due && self.obstacle.is_none() && !self.is_evicted && self.buffered_bytes < share_bytes
     }
 
@@ -85,6 +90,13 @@ impl Partition {
             Some(first) => Some(Place { offset: first.offset, created: record::created(first.time) }),
             None => self.next.map(|offset| Place { offset, created: None }),
         }
+    }
+
+    /// Takes the ends that a leader has reported.
+    pub(super) fn set_ends(&mut self, end: i64, high_watermark: i64, now: BootMillis) {
+        let since = self.held_since.filter(|_| end == self.end).unwrap_or(now);
+        (self.end, self.high_watermark, self.held_since) =
+            (end, high_watermark, (end < high_watermark).then_some(since));
     }
 
     /// Returns whether that changed anything.

@@ -10,7 +10,8 @@ use bascule_targets::source::{Backlog, Content, FETCH_LIMIT_BYTES, Fetch, Handle
 use super::batch::{Damaged, Read, Work};
 use super::limits::{
     BUFFER_LIMIT_BYTES, LEADER_LIMIT_REQUESTS, LONG_WAIT, OPEN_LIMIT_REQUESTS, PARTITION_PATIENCE_MS, PAUSED_KEEP_MS,
-    RETRY_MS, SHARE_BYTES, SHORT_WAIT, TOPIC_LIMIT_PARTITIONS, TOPIC_PATIENCE_MS,
+    RETRY_MS, SHARE_BYTES, SHORT_WAIT, TOPIC_LIMIT_PARTITIONS, TOPIC_PATIENCE_MS, USUAL_FAILURE_MS,
+    USUAL_TRANSACTION_MS,
 };
 use super::partition::{Partition, Trouble};
 use super::problems::{self, Damage, Verdict};
@@ -91,7 +92,7 @@ impl Partitions {
             if partition.leader.as_ref() != leader {
                 // The old leader may never answer.
                 (partition.leader, partition.request) = (leader.cloned(), None);
-                partition.trouble = partition.trouble.map(|trouble| Trouble { retry_at: now, ..trouble });
+                partition.trouble = partition.trouble.take().map(|trouble| Trouble { retry_at: now, ..trouble });
             }
             if leader.is_none() {
                 self.retry(index, &errors::no_leader(&self.origin.topic, index).into(), now);
@@ -245,10 +246,13 @@ impl Partitions {
         let mut asked: BTreeMap<_, _> = asked.iter().map(|asked| (asked.partition, asked.offset)).collect();
         let first = fetched.partitions.iter().find(|found| !found.batches.is_empty()).map(|found| found.partition);
         let (mut work, limit_bytes) = (Vec::new(), 2 * self.share_bytes());
-        for FetchedPartition { partition: index, error_code, end, aborted, batches } in fetched.partitions {
+        for FetchedPartition { partition: index, error_code, end, high_watermark, aborted, batches } in
+            fetched.partitions
+        {
             let Some((offset, partition)) = asked.remove(&index).zip(self.all.get_mut(index)) else { continue };
             if error_code == 0 {
-                (partition.end, partition.trouble, self.answered) = (end, None, now);
+                partition.set_ends(end, high_watermark, now);
+                (partition.trouble, self.answered) = (None, now);
             }
             if !partition.waits_for(offset) {
                 continue;
@@ -303,15 +307,32 @@ impl Partitions {
     }
 
     /// Pauses a partition after a failure. Failing the source would stop the others too, so that comes only when the
-    /// failure lasts: it is the only way to tell the user.
+    /// failure lasts.
     fn retry(&mut self, index: usize, error: &SourceError, now: BootMillis) {
         let Some(partition) = self.all.get_mut(index) else { return };
-        let since = partition.trouble.map_or(now, |trouble| trouble.since);
-        partition.trouble = Some(Trouble { since, retry_at: BootMillis(now.0 + RETRY_MS) });
+        let since = partition.trouble.as_ref().map_or(now, |trouble| trouble.since);
+        partition.trouble = Some(Trouble { error: error.clone(), since, retry_at: BootMillis(now.0 + RETRY_MS) });
         let is_silent = now.since(self.answered) >= TOPIC_PATIENCE_MS;
         if now.since(since) >= if is_silent { TOPIC_PATIENCE_MS } else { PARTITION_PATIENCE_MS } {
             self.fail(error.clone());
         }
+    }
+
+    /// Says why a partition waits, once that has lasted longer than is usual.
+    pub(super) fn delay(&self, now: BootMillis) -> Option<String> {
+        self.all.iter().enumerate().find_map(|(index, partition)| {
+            let name = || format!("partition {index} of Kafka topic `{}`", self.origin.topic);
+            if let Some(trouble) = partition.trouble.as_ref().filter(|it| now.since(it.since) >= USUAL_FAILURE_MS) {
+                return Some(format!("{} cannot be read: {}", name(), trouble.error));
+            }
+            let seconds = Some(now.since(partition.held_since?)).filter(|ms| *ms >= USUAL_TRANSACTION_MS)? / 1_000;
+            Some(format!(
+                "{} has waited for {seconds} s behind an open transaction at offset {}. If its producer has ended, \
+                 run `kafka-transactions.sh find-hanging`",
+                name(),
+                partition.end
+            ))
+        })
     }
 
     pub(super) fn has_trouble(&self) -> bool {
@@ -358,7 +379,7 @@ impl Partitions {
         }
     }
 
-    /// Counts offsets, as Kafka's tools do. Markers, aborted records and gaps count until the source has passed them.
+    /// Counts offsets, as Kafka's tools do. Markers, open or aborted transactions and gaps count until the source has passed them.
     pub(super) fn backlog(&mut self, ends: &[(usize, i64)]) -> Backlog {
         for (index, end) in ends {
             if let Some(partition) = self.all.get_mut(*index) {
@@ -368,7 +389,7 @@ impl Partitions {
         let mut backlog = Backlog::default();
         for partition in &self.all {
             let Some(first) = partition.position() else { continue };
-            let end = partition.end.max(partition.next.unwrap_or(0));
+            let end = partition.end.max(partition.high_watermark).max(partition.next.unwrap_or(0));
             let records = u64::try_from(end.saturating_sub(first.offset)).unwrap_or(0);
             backlog.records = backlog.records.saturating_add(records);
             backlog.oldest = backlog.oldest.into_iter().chain(first.created).min();

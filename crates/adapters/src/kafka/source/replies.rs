@@ -31,6 +31,8 @@ pub(super) struct FetchedPartition {
     pub(super) error_code: i16,
     /// The first offset of the oldest open transaction, or else the partition's end.
     pub(super) end: i64,
+    /// The end of the partition, including open transactions.
+    pub(super) high_watermark: i64,
     pub(super) aborted: Vec<Aborted>,
     /// Where its batches are in the reply. The last may be cut off.
     pub(super) batches: Range<usize>,
@@ -53,7 +55,7 @@ fn fetched(reply: &mut Reader<'_>, version: i16) -> Option<Fetched> {
     }
     let mut is_cut = false;
     let whole = each_partition(reply, |reply, partition| {
-        let (error_code, _high_watermark, end) = (reply.int16()?, reply.int64()?, reply.int64()?);
+        let (error_code, high_watermark, end) = (reply.int16()?, reply.int64()?, reply.int64()?);
         let _beginning = reply.take(if version >= 5 { 8 } else { 0 })?;
         let mut aborted = Vec::new();
         reply.each(|transaction| {
@@ -66,7 +68,7 @@ fn fetched(reply: &mut Reader<'_>, version: i16) -> Option<Fetched> {
         let start = size - reply.0.len();
         is_cut = length > reply.0.len();
         let batches = start..start + reply.take(length.min(reply.0.len()))?.len();
-        found.partitions.push(FetchedPartition { partition, error_code, end, aborted, batches });
+        found.partitions.push(FetchedPartition { partition, error_code, end, high_watermark, aborted, batches });
         Some(())
     });
     (whole.is_some() || is_cut).then_some(found)
@@ -77,7 +79,7 @@ fn fetched(reply: &mut Reader<'_>, version: i16) -> Option<Fetched> {
 pub(super) struct Offset {
     pub(super) partition: usize,
     pub(super) error_code: i16,
-    /// Negative if there is none.
+    /// Negative if the partition has no such offset.
     pub(super) offset: i64,
 }
 

@@ -29,7 +29,7 @@ struct ApiError {
     description: String,
 }
 
-/// Times are in nanoseconds. A limit below 1 is none.
+/// Times are in nanoseconds. A limit below 1 means unlimited.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Config {

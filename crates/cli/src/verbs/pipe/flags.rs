@@ -94,7 +94,7 @@ pub(super) fn without_login(source: String) -> Result<String, Error> {
 }
 
 /// The arguments of [`Settings`].
-pub(super) const SETTINGS: [&str; 34] = [
+pub(super) const SETTINGS: [&str; 35] = [
     "target",
     "role_arn",
     "create_role",
@@ -129,6 +129,7 @@ pub(super) const SETTINGS: [&str; 34] = [
     "message_deduplication_id",
     "partition_key",
     "invocation_type",
+    "wrap_records",
 ];
 
 /// The settings of a pipe that can be changed.
@@ -243,6 +244,10 @@ pub struct Settings {
     /// Whether to wait for the result of a function; by default the pipe waits
     #[arg(long, value_name = "TYPE", ignore_case = true, value_parser = one_of(INVOCATIONS), help_heading = TARGET)]
     invocation_type: Option<i32>,
+    /// Send a function `{"Records": [...]}` instead of an array, as an event source mapping does
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    #[arg(help_heading = TARGET)]
+    wrap_records: Option<bool>,
 }
 
 impl Settings {
@@ -284,6 +289,7 @@ impl Settings {
             message_deduplication_id: self.message_deduplication_id,
             partition_key: self.partition_key,
             invocation_type: self.invocation_type,
+            wrap_records: self.wrap_records,
             dead_letter_queue_arn: self.dead_letter_queue_arn,
             maximum_retry_attempts: self.maximum_retry_attempts,
             ..Default::default()

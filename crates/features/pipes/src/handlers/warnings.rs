@@ -12,8 +12,8 @@ use bascule_model::uid::Uid;
 use bascule_statemachine::level::resources::{ARCHIVE, PIPE};
 use bascule_targets::kind::TargetObstacle;
 use bascule_targets::kinds;
-use bascule_view::View;
 use bascule_view::pipes::Part;
+use bascule_view::{Queue, View};
 
 use crate::settings::targets::NewPipe;
 
@@ -32,8 +32,8 @@ pub(super) fn of(pipe: &NewPipe<'_>, targets: &[Target]) -> Vec<Warning> {
     let has_key = |owner: Uid| pipe.view.keys.key_of(owner).is_some();
     let keeper = pipe.view.queue_of(own).map(|it| it.uid).or_else(|| pipe.view.bus_of(own).map(|it| it.uid));
     let from = source.local_arn().and_then(|arn| pipe.view.queue_of(arn));
-    if from.is_some_and(|it| has_key(it.uid)) && keeper.is_some_and(|it| !has_key(it)) {
-        let message = "The source has a customer-managed key, and the target has none. Denying or disabling that key \
+    if from.is_some_and(|it| has_keyed_messages(pipe.view, it)) && keeper.is_some_and(|it| !has_key(it)) {
+        let message = "Messages of the source have a customer-managed key, and the target has none. Denying or disabling that key \
                        does not affect what the pipe has delivered. Give the target a key.";
         all.push(warning(Reason::InvalidState, target, message.to_owned()));
     }
@@ -76,6 +76,14 @@ fn obstacle(pipe: &NewPipe<'_>, target: &Target) -> Option<Warning> {
             DeliveryPermission::AllEvents | DeliveryPermission::PerEvent => None,
         }
     })
+}
+
+/// A queue without a key of its own keeps events under that of their bus.
+fn has_keyed_messages(view: &View, queue: &Queue) -> bool {
+    let keyed = view.buses(queue.account).filter(|bus| view.keys.key_of(bus.uid).is_some());
+    let lanes = keyed.flat_map(|bus| bus.rules.values()).flat_map(|rule| rule.targets.values());
+    let mut fed = lanes.filter_map(|lane| view.queue_of(lane.target.local_arn()?));
+    view.keys.key_of(queue.uid).is_some() || fed.any(|it| it.uid == queue.uid)
 }
 
 fn drops_everything(view: &View, target: &Arn) -> bool {

@@ -48,13 +48,13 @@ impl<'a> Work<'a> {
             let body = if called.0.takes_array { self.array(called.0, items)? } else { self.body(called.0, first)? };
             let answer = AnswerSlot::default();
             self.call(called.1, items, Payload { body: body.into(), ..Payload::default() }, Some(&answer)).await?;
-            let not_text = || Setback::Failed(Failure::temporary("the answer is not UTF-8".to_owned()));
+            let not_json = || Setback::Failed(Failure::temporary("its answer is not JSON".to_owned()));
             let answer = answer.get().ok_or_else(incomplete_answer)?;
             if answers::names_failures(answer) {
                 let why = "its answer has `batchItemFailures`, which fails all records of the call";
                 return Err(Setback::Failed(Failure::temporary(why.to_owned())));
             }
-            Item::of_answer(items, answer).ok_or_else(not_text)
+            Item::of_answer(items, answer).ok_or_else(not_json)
         };
         enrich.await.map_err(|mut setback| {
             match &mut setback {
@@ -78,7 +78,9 @@ impl<'a> Work<'a> {
             (self.pipe.settings.reads_answer && callee.lane.target.route != Route::Recorded).then(AnswerSlot::default);
         let records = &self.job.records;
         let send = async {
-            let payload = Payload { body: self.array(stage, items)?.into(), ..Payload::default() };
+            let array = self.array(stage, items)?;
+            let body = if self.pipe.settings.wraps_records { format!(r#"{{"Records":{array}}}"#) } else { array };
+            let payload = Payload { body: body.into(), ..Payload::default() };
             self.call(callee, items, payload, answer.as_ref()).await?;
             let Some(answer) = &answer else { return Ok(Default::default()) };
             let is_known = |name: &str| records.iter().any(|it| it.record.name == name);

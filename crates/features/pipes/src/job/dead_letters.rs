@@ -9,10 +9,11 @@ use crate::retries::Failure;
 use crate::window::Done;
 
 impl Work<'_> {
-    /// Replaces the results of the records that it moves. One that follows a failure in its group stays.
-    pub(super) async fn move_dead_letters(&self, results: &mut [Sent]) {
-        let Some(retries) = self.pipe.settings.retries else { return };
-        let mut failed_group = None;
+    /// Replaces the results of the records that it moves, and returns their positions and errors. One that follows a
+    /// failure in its group stays.
+    pub(super) async fn move_dead_letters(&self, results: &mut [Sent]) -> Vec<(usize, String)> {
+        let Some(retries) = self.pipe.settings.retries else { return Vec::new() };
+        let (mut moved, mut failed_group) = (Vec::new(), None);
         for (at, (open, result)) in self.job.records.iter().zip(results).enumerate() {
             let record = &open.record;
             // A letter without the content would lose it.
@@ -21,7 +22,10 @@ impl Work<'_> {
                 && (failure.is_permanent || (self.job.failures >= retries && self.job.records.len() == 1))
             {
                 match self.send_letter((at, record), failure).await {
-                    Ok(()) => *result = Ok(Done::DeadLetter),
+                    Ok(()) => {
+                        moved.push((at, std::mem::take(&mut failure.why)));
+                        *result = Ok(Done::DeadLetter);
+                    }
                     Err(why) => failure.why = format!("{}. The dead-letter queue did not take it: {why}", failure.why),
                 }
             }
@@ -29,6 +33,7 @@ impl Work<'_> {
                 failed_group = Some(&record.group);
             }
         }
+        moved
     }
 
     async fn send_letter(&self, (at, record): (usize, &Record), failure: &Failure) -> Result<(), String> {

@@ -25,6 +25,7 @@ pub(super) fn mapping(converter: &mut Converter<'_>, properties: &mut Properties
         "DesiredState": is_stopped.then_some("STOPPED"),
         "FilterCriteria": pipes::filters(properties)?,
         "MaxConcurrency": concurrency(converter, properties)?,
+        "WrapRecords": true,
         "TimeoutSeconds": TIMEOUT_LIMIT_SECONDS,
         "Tags": converter.tags(properties)?,
     });
@@ -40,10 +41,8 @@ pub(super) fn mapping(converter: &mut Converter<'_>, properties: &mut Properties
     pipes::add(converter, &pipe)?;
     let arn = format!("arn:{}:pipes:{}:{}:pipe/{name}", home.partition(), home.region(), home.account());
     converter.add(&json!({"Roles": [least_role(&role, &arn, &pipe)]}))?;
-    converter.note(format!(
-        "it becomes the pipe `{name}`. The function then gets a JSON array of messages instead of \
-         `{{\"Records\": [...]}}`, and must answer within {TIMEOUT_LIMIT_SECONDS} seconds; adapt it before `apply`"
-    ));
+    converter
+        .note(format!("it becomes the pipe `{name}`. The function must answer within {TIMEOUT_LIMIT_SECONDS} seconds"));
     Ok(())
 }
 

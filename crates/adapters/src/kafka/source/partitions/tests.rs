@@ -13,6 +13,8 @@ struct World {
     source: Partitions,
     logs: Vec<Vec<TestBatch>>,
     aborted: Vec<Aborted>,
+    /// The records of an open transaction at the end of each log.
+    uncommitted: i64,
     requests: Vec<Request>,
     now: BootMillis,
 }
@@ -23,7 +25,7 @@ impl World {
         let (now, logs) = (BootMillis(0), vec![Vec::new(); leaders.len()]);
         let mut source = Partitions::new(origin(), now);
         source.adopt(&metadata_of(leaders), &vec![Some(0); leaders.len()], now);
-        Self { source, logs, aborted: Vec::new(), requests: Vec::new(), now }
+        Self { source, logs, aborted: Vec::new(), uncommitted: 0, requests: Vec::new(), now }
     }
 
     fn fetch(&mut self, limit: usize, paused: &[usize]) -> SourceResult<Vec<Record>> {
@@ -48,8 +50,9 @@ impl World {
                     let after = |batch: &TestBatch| batch.base + i64::from(batch.last_delta) + 1;
                     reply.extend(log.iter().filter(|it| after(it) > offset).take(4).flat_map(TestBatch::bytes));
                     let (end, batches) = (log.last().map_or(0, after), start..reply.len());
-                    let aborted = self.aborted.clone();
-                    fetched.partitions.push(FetchedPartition { partition, error_code, end, aborted, batches });
+                    let (aborted, high_watermark) = (self.aborted.clone(), end + self.uncommitted);
+                    let found = FetchedPartition { partition, error_code, end, high_watermark, aborted, batches };
+                    fetched.partitions.push(found);
                 }
                 let (work, room) = self.source.answered(asked, fetched, self.now);
                 self.source.store(batch::read_all(&reply, &work, room));
@@ -176,6 +179,30 @@ fn errors_fail_the_source_at_once_or_when_they_last() {
             world.now.0 += RETRY_MS;
         };
         assert!(error.0.contains(expected) && world.now.0 == after_ms, "{error} at {:?}", world.now);
+    }
+}
+
+#[test]
+fn a_long_transaction_and_a_failing_partition_are_named() {
+    let mut world = World::new(&[0]);
+    for (uncommitted, error_code, after_ms, expected) in [
+        (5, 0, 0, None),
+        (5, 0, USUAL_TRANSACTION_MS, Some("60 s behind an open transaction at offset 0")),
+        (0, 0, 0, None),
+        (0, 6, 0, None),
+        (0, 6, USUAL_FAILURE_MS, Some("partition 0 of Kafka topic `t` cannot be read")),
+        (0, 0, RETRY_MS, None),
+    ] {
+        (world.uncommitted, world.now.0) = (uncommitted, world.now.0 + after_ms);
+        world.fetch(1, &[]).unwrap();
+        world.answer(0, error_code);
+        let delay = world.source.delay(world.now);
+        assert_eq!(
+            delay.as_ref().map(|it| it.contains(expected.unwrap_or_default())),
+            expected.map(|_| true),
+            "{delay:?}"
+        );
+        assert_eq!(world.source.backlog(&[]).records, uncommitted.cast_unsigned());
     }
 }
 
