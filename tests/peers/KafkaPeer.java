@@ -238,6 +238,9 @@ public class KafkaPeer {
                 case "lag" -> {
                     return lag(topic, group);
                 }
+                case "count" -> {
+                    return count(topic);
+                }
                 default -> throw new IllegalArgumentException(command.toString());
             }
             return 0;
@@ -267,6 +270,22 @@ public class KafkaPeer {
                 var position = committed.get(end.getKey());
                 return position == null ? 1 : Math.abs(end.getValue().offset() - position.offset());
             }).sum();
+        }
+
+        long count(String topic) {
+            var settings = new HashMap<>(client);
+            settings.put("isolation.level", "read_committed");
+            try (var consumer = new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer())) {
+                var partitions = consumer.partitionsFor(topic).stream().map(it -> new TopicPartition(topic, it.partition())).toList();
+                consumer.assign(partitions);
+                consumer.seekToBeginning(partitions);
+                var ends = consumer.endOffsets(partitions);
+                long count = 0;
+                while (partitions.stream().anyMatch(it -> consumer.position(it) < ends.get(it))) {
+                    count += consumer.poll(Duration.ofMillis(100)).count();
+                }
+                return count;
+            }
         }
 
         void send(String topic, JsonNode command) throws Exception {

@@ -31,7 +31,7 @@ pub(super) trait Feeder {
 }
 
 /// Returns the records and the kills of a run. `BASCULE_PIPE_RECORDS` gives the full length without a long run.
-fn size() -> (u64, u64) {
+pub(super) fn size() -> (u64, u64) {
     match std::env::var("BASCULE_PIPE_RECORDS").ok().and_then(|text| text.parse().ok()) {
         Some(records) => (records, 20),
         None if is_long() => (100_000, 20),

@@ -90,7 +90,8 @@ async fn a_role_without_the_key_of_a_message_is_never_called_ok() -> Outcome {
         UpdateEventBusRequest { name: "default".into(), kms_key_identifier: Some("k".into()), ..Default::default() };
     client.session().event_buses().update_event_bus(keyed).await?;
     client.queued("in", r#"{"source":["shop"]}"#).await?;
-    let role = client.role("r", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), &allow("sqs:*", "*")).await?;
+    let rights = document(&[("Allow", "sqs:*", "*"), ("Deny", "kms:Decrypt", "*")]);
+    let role = client.role("r", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), &rights).await?;
     let to = client.queue("out").await?;
     let warnings = client.create_pipe(pipe("p", (&to.replace(":out", ":in"), &to), &role)).await?.warnings;
     assert!(warnings.iter().any(|it| it.warning_message.contains("customer-managed key")), "{warnings:?}");

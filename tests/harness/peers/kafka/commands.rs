@@ -31,6 +31,8 @@ pub enum Command<'a> {
     AddBroker { front: SocketAddr },
     /// Answers with the distance of the group's offsets from the ends. A partition without an offset counts as 1.
     Lag { topic: &'a str, group: &'a str },
+    /// Answers how many committed records Java's consumer reads.
+    Count { topic: &'a str },
 }
 
 /// A record to store.
