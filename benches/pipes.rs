@@ -211,6 +211,9 @@ impl Bench {
             self.client.pipe_until(&name, |it| it.health() == PipeHealth::Ok).await?;
         }
         let with = self.idle_percent().await?;
+        for number in 0..IDLE_PIPES {
+            self.delete(&format!("idle{number}")).await?;
+        }
         let each = (with - without) / IDLE_PIPES as f64;
         Ok(writeln!(
             io::stdout(),
@@ -236,8 +239,9 @@ async fn main() -> Outcome {
         input_template: "<$.detail>".to_owned(),
         ..pipe("", (&server.url(), ""), &bench.role)
     };
+    // This comes before the large runs to a bus, after which the nodes have work for a while.
+    bench.idle_cost(&server, &outbox).await?;
     bench.outbox_delay(&server, &outbox).await?;
     bench.outbox_rates(&server, &outbox).await?;
-    bench.idle_cost(&server, &outbox).await?;
     bench.nodes.end()
 }

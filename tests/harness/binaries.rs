@@ -49,11 +49,11 @@ impl Program {
     }
 }
 
-/// Returns cargo's output folder. Test binaries are in its `deps` subfolder.
+/// Returns cargo's output folder. Tests and benchmarks are in its subfolder `build/PACKAGE/HASH/out`.
 fn folder() -> Outcome<PathBuf> {
     let own = env::current_exe().context("the test's own binary is not known")?;
     let folder = own.parent().context("the test's own binary lies nowhere")?;
-    Ok(if folder.ends_with("deps") { folder.parent().unwrap_or(folder).to_owned() } else { folder.to_owned() })
+    Ok(folder.ancestors().nth(4).filter(|_| folder.ends_with("out")).unwrap_or(folder).to_owned())
 }
 
 /// Returns a source file of the program that is newer than the binary, if any.

@@ -227,6 +227,10 @@ public class KafkaPeer {
                         if (command.get("commits").asBoolean()) producer.commitTransaction();
                         else producer.abortTransaction();
                     }
+                    // A broker that is killed before it has written the markers can leave the transaction open forever.
+                    var id = command.get("transaction").asText();
+                    var ended = Set.of(TransactionState.COMPLETE_COMMIT, TransactionState.COMPLETE_ABORT);
+                    await(() -> ended.contains(admin.describeTransactions(List.of(id)).description(id).get().state()));
                 }
                 case "delete_before" -> admin.deleteRecords(Map.of(partition, RecordsToDelete.beforeOffset(offset))).all().get();
                 case "reset" -> admin.alterConsumerGroupOffsets(group, Map.of(partition, new OffsetAndMetadata(offset))).all().get();

@@ -193,7 +193,7 @@ const (
 	PipeHealth_PIPE_HEALTH_OK PipeHealth = 1
 	// It has not connected to its source yet.
 	PipeHealth_PIPE_HEALTH_STARTING PipeHealth = 2
-	// Some records fail, and are retried. Those of other keys go on.
+	// Some records fail or wait, while others can go on. The problem says which.
 	PipeHealth_PIPE_HEALTH_RETRYING PipeHealth = 3
 	// It cannot read its source, or may not send. Nothing is confirmed.
 	PipeHealth_PIPE_HEALTH_BLOCKED PipeHealth = 4
@@ -443,8 +443,8 @@ type Pipe struct {
 	MaxConcurrency uint32 `protobuf:"varint,43,opt,name=max_concurrency,json=maxConcurrency,proto3" json:"max_concurrency,omitempty"`
 	// The time for one call to the enrichment or the target: 1 to 60. 0 means 30.
 	TimeoutSeconds uint32 `protobuf:"varint,44,opt,name=timeout_seconds,json=timeoutSeconds,proto3" json:"timeout_seconds,omitempty"`
-	// ARN of an API destination or a Lambda function. Its answer replaces the records: a JSON array is one record for
-	// each item, and an empty answer is none.
+	// ARN of an API destination or a Lambda function. Its answer, which must be JSON, replaces the records. Each item of
+	// an array becomes a record. An empty answer discards the records.
 	Enrichment string `protobuf:"bytes,50,opt,name=enrichment,proto3" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3" json:"enrichment_input_template,omitempty"`
@@ -472,6 +472,8 @@ type Pipe struct {
 	PartitionKey string `protobuf:"bytes,69,opt,name=partition_key,json=partitionKey,proto3" json:"partition_key,omitempty"`
 	// Function or state machine: whether the pipe waits for the result.
 	InvocationType PipeInvocationType `protobuf:"varint,70,opt,name=invocation_type,json=invocationType,proto3,enum=bascule.v1.PipeInvocationType" json:"invocation_type,omitempty"`
+	// Function: sends a batch as `{"Records": [...]}`, as an event source mapping of Lambda does, instead of an array.
+	WrapRecords bool `protobuf:"varint,71,opt,name=wrap_records,json=wrapRecords,proto3" json:"wrap_records,omitempty"`
 	// ARN of a built-in standard queue for the records whose retries have ended. Without it, a failing record is retried
 	// until it succeeds. Refused if the source is a queue, whose own redrive policy applies.
 	DeadLetterQueueArn string `protobuf:"bytes,80,opt,name=dead_letter_queue_arn,json=deadLetterQueueArn,proto3" json:"dead_letter_queue_arn,omitempty"`
@@ -790,6 +792,13 @@ func (x *Pipe) GetInvocationType() PipeInvocationType {
 	return PipeInvocationType_PIPE_INVOCATION_TYPE_UNSPECIFIED
 }
 
+func (x *Pipe) GetWrapRecords() bool {
+	if x != nil {
+		return x.WrapRecords
+	}
+	return false
+}
+
 func (x *Pipe) GetDeadLetterQueueArn() string {
 	if x != nil {
 		return x.DeadLetterQueueArn
@@ -891,8 +900,8 @@ type CreatePipeRequest struct {
 	MaxConcurrency uint32 `protobuf:"varint,43,opt,name=max_concurrency,json=maxConcurrency,proto3" json:"max_concurrency,omitempty"`
 	// The time for one call to the enrichment or the target: 1 to 60. 0 means 30.
 	TimeoutSeconds uint32 `protobuf:"varint,44,opt,name=timeout_seconds,json=timeoutSeconds,proto3" json:"timeout_seconds,omitempty"`
-	// ARN of an API destination or a Lambda function. Its answer replaces the records: a JSON array is one record for
-	// each item, and an empty answer is none.
+	// ARN of an API destination or a Lambda function. Its answer, which must be JSON, replaces the records. Each item of
+	// an array becomes a record. An empty answer discards the records.
 	Enrichment string `protobuf:"bytes,50,opt,name=enrichment,proto3" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3" json:"enrichment_input_template,omitempty"`
@@ -924,6 +933,8 @@ type CreatePipeRequest struct {
 	PartitionKey string `protobuf:"bytes,69,opt,name=partition_key,json=partitionKey,proto3" json:"partition_key,omitempty"`
 	// Function or state machine: whether the pipe waits for the result.
 	InvocationType PipeInvocationType `protobuf:"varint,70,opt,name=invocation_type,json=invocationType,proto3,enum=bascule.v1.PipeInvocationType" json:"invocation_type,omitempty"`
+	// Function: sends a batch as `{"Records": [...]}`, as an event source mapping of Lambda does, instead of an array.
+	WrapRecords bool `protobuf:"varint,71,opt,name=wrap_records,json=wrapRecords,proto3" json:"wrap_records,omitempty"`
 	// ARN of a built-in standard queue for the records whose retries have ended. Without it, a failing record is retried
 	// until it succeeds. Refused if the source is a queue, whose own redrive policy applies.
 	DeadLetterQueueArn string `protobuf:"bytes,80,opt,name=dead_letter_queue_arn,json=deadLetterQueueArn,proto3" json:"dead_letter_queue_arn,omitempty"`
@@ -1235,6 +1246,13 @@ func (x *CreatePipeRequest) GetInvocationType() PipeInvocationType {
 	return PipeInvocationType_PIPE_INVOCATION_TYPE_UNSPECIFIED
 }
 
+func (x *CreatePipeRequest) GetWrapRecords() bool {
+	if x != nil {
+		return x.WrapRecords
+	}
+	return false
+}
+
 func (x *CreatePipeRequest) GetDeadLetterQueueArn() string {
 	if x != nil {
 		return x.DeadLetterQueueArn
@@ -1469,8 +1487,8 @@ type UpdatePipeRequest struct {
 	MaxConcurrency *uint32 `protobuf:"varint,43,opt,name=max_concurrency,json=maxConcurrency,proto3,oneof" json:"max_concurrency,omitempty"`
 	// The time for one call to the enrichment or the target: 1 to 60. 0 means 30.
 	TimeoutSeconds *uint32 `protobuf:"varint,44,opt,name=timeout_seconds,json=timeoutSeconds,proto3,oneof" json:"timeout_seconds,omitempty"`
-	// ARN of an API destination or a Lambda function. Its answer replaces the records: a JSON array is one record for
-	// each item, and an empty answer is none.
+	// ARN of an API destination or a Lambda function. Its answer, which must be JSON, replaces the records. Each item of
+	// an array becomes a record. An empty answer discards the records.
 	Enrichment *string `protobuf:"bytes,50,opt,name=enrichment,proto3,oneof" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate *string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3,oneof" json:"enrichment_input_template,omitempty"`
@@ -1498,6 +1516,8 @@ type UpdatePipeRequest struct {
 	PartitionKey *string `protobuf:"bytes,69,opt,name=partition_key,json=partitionKey,proto3,oneof" json:"partition_key,omitempty"`
 	// Function or state machine: whether the pipe waits for the result.
 	InvocationType *PipeInvocationType `protobuf:"varint,70,opt,name=invocation_type,json=invocationType,proto3,enum=bascule.v1.PipeInvocationType,oneof" json:"invocation_type,omitempty"`
+	// Function: sends a batch as `{"Records": [...]}`, as an event source mapping of Lambda does, instead of an array.
+	WrapRecords *bool `protobuf:"varint,71,opt,name=wrap_records,json=wrapRecords,proto3,oneof" json:"wrap_records,omitempty"`
 	// ARN of a built-in standard queue for the records whose retries have ended. Without it, a failing record is retried
 	// until it succeeds. Refused if the source is a queue, whose own redrive policy applies.
 	DeadLetterQueueArn *string `protobuf:"bytes,80,opt,name=dead_letter_queue_arn,json=deadLetterQueueArn,proto3,oneof" json:"dead_letter_queue_arn,omitempty"`
@@ -1735,6 +1755,13 @@ func (x *UpdatePipeRequest) GetInvocationType() PipeInvocationType {
 		return *x.InvocationType
 	}
 	return PipeInvocationType_PIPE_INVOCATION_TYPE_UNSPECIFIED
+}
+
+func (x *UpdatePipeRequest) GetWrapRecords() bool {
+	if x != nil && x.WrapRecords != nil {
+		return *x.WrapRecords
+	}
+	return false
 }
 
 func (x *UpdatePipeRequest) GetDeadLetterQueueArn() string {
@@ -2394,9 +2421,11 @@ type GetPipeStatusResponse struct {
 	// The records that are failing now, oldest first: at most 20.
 	FailingRecords []*FailingRecord `protobuf:"bytes,15,rep,name=failing_records,json=failingRecords,proto3" json:"failing_records,omitempty"`
 	// How many are failing in all.
-	FailingCount  uint64 `protobuf:"varint,16,opt,name=failing_count,json=failingCount,proto3" json:"failing_count,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	FailingCount uint64 `protobuf:"varint,16,opt,name=failing_count,json=failingCount,proto3" json:"failing_count,omitempty"`
+	// The last 20 records that went to the dead-letter queue, newest first. Their `since` is when they went.
+	RecentDeadLetters []*FailingRecord `protobuf:"bytes,17,rep,name=recent_dead_letters,json=recentDeadLetters,proto3" json:"recent_dead_letters,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *GetPipeStatusResponse) Reset() {
@@ -2541,6 +2570,13 @@ func (x *GetPipeStatusResponse) GetFailingCount() uint64 {
 	return 0
 }
 
+func (x *GetPipeStatusResponse) GetRecentDeadLetters() []*FailingRecord {
+	if x != nil {
+		return x.RecentDeadLetters
+	}
+	return nil
+}
+
 // A record that a pipe could not deliver yet.
 type FailingRecord struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2635,7 +2671,7 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"PipeFilter\x12\"\n" +
 	"\apattern\x18\x01 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x04R\apattern\"-\n" +
 	"\rPipeResources\x12\x1c\n" +
-	"\x04arns\x18\x01 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\x04arns\"\x97\x10\n" +
+	"\x04arns\x18\x01 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\x04arns\"\xc0\x10\n" +
 	"\x04Pipe\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03arn\x18\n" +
@@ -2681,7 +2717,8 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x10message_group_id\x18C \x01(\tR\x0emessageGroupId\x128\n" +
 	"\x18message_deduplication_id\x18D \x01(\tR\x16messageDeduplicationId\x12#\n" +
 	"\rpartition_key\x18E \x01(\tR\fpartitionKey\x12G\n" +
-	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeR\x0einvocationType\x121\n" +
+	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeR\x0einvocationType\x12'\n" +
+	"\fwrap_records\x18G \x01(\bB\x04\xd8\xc1\x18\x01R\vwrapRecords\x121\n" +
 	"\x15dead_letter_queue_arn\x18P \x01(\tR\x12deadLetterQueueArn\x129\n" +
 	"\x16maximum_retry_attempts\x18Q \x01(\rH\x00R\x14maximumRetryAttempts\x88\x01\x01\x12.\n" +
 	"\x04tags\x18\x11 \x03(\v2\x1a.bascule.v1.Pipe.TagsEntryR\x04tags\x12?\n" +
@@ -2690,7 +2727,7 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\tTagsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x19\n" +
-	"\x17_maximum_retry_attempts\"\xba\x12\n" +
+	"\x17_maximum_retry_attempts\"\xe7\x12\n" +
 	"\x11CreatePipeRequest\x12\x1c\n" +
 	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12*\n" +
 	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vdescription\x12@\n" +
@@ -2734,7 +2771,8 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x10message_group_id\x18C \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x0emessageGroupId\x12B\n" +
 	"\x18message_deduplication_id\x18D \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x16messageDeduplicationId\x12-\n" +
 	"\rpartition_key\x18E \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03R\fpartitionKey\x12M\n" +
-	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeB\x04\xf8\xc1\x18\x01R\x0einvocationType\x12;\n" +
+	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeB\x04\xf8\xc1\x18\x01R\x0einvocationType\x12+\n" +
+	"\fwrap_records\x18G \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\vwrapRecords\x12;\n" +
 	"\x15dead_letter_queue_arn\x18P \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02R\x12deadLetterQueueArn\x12?\n" +
 	"\x16maximum_retry_attempts\x18Q \x01(\rB\x04\xf8\xc1\x18\x04H\x00R\x14maximumRetryAttempts\x88\x01\x01\x12E\n" +
 	"\x04tags\x18\x11 \x03(\v2'.bascule.v1.CreatePipeRequest.TagsEntryB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04tags\x12'\n" +
@@ -2754,7 +2792,7 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\"B\n" +
 	"\x14DescribePipeResponse\x12*\n" +
-	"\x04pipe\x18\x01 \x01(\v2\x10.bascule.v1.PipeB\x04\xd0\xc1\x18\x01R\x04pipe\"\xa5\x12\n" +
+	"\x04pipe\x18\x01 \x01(\v2\x10.bascule.v1.PipeB\x04\xd0\xc1\x18\x01R\x04pipe\"\xe4\x12\n" +
 	"\x11UpdatePipeRequest\x12\x1c\n" +
 	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\x12/\n" +
 	"\vdescription\x18\x02 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x00R\vdescription\x88\x01\x01\x12E\n" +
@@ -2789,9 +2827,10 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x10message_group_id\x18C \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x13R\x0emessageGroupId\x88\x01\x01\x12G\n" +
 	"\x18message_deduplication_id\x18D \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01H\x14R\x16messageDeduplicationId\x88\x01\x01\x122\n" +
 	"\rpartition_key\x18E \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x03H\x15R\fpartitionKey\x88\x01\x01\x12R\n" +
-	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeB\x04\xf8\xc1\x18\x01H\x16R\x0einvocationType\x88\x01\x01\x12@\n" +
-	"\x15dead_letter_queue_arn\x18P \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02H\x17R\x12deadLetterQueueArn\x88\x01\x01\x12?\n" +
-	"\x16maximum_retry_attempts\x18Q \x01(\rB\x04\xf8\xc1\x18\x04H\x18R\x14maximumRetryAttempts\x88\x01\x01\x12'\n" +
+	"\x0finvocation_type\x18F \x01(\x0e2\x1e.bascule.v1.PipeInvocationTypeB\x04\xf8\xc1\x18\x01H\x16R\x0einvocationType\x88\x01\x01\x12,\n" +
+	"\fwrap_records\x18G \x01(\bB\x04\xf8\xc1\x18\x01H\x17R\vwrapRecords\x88\x01\x01\x12@\n" +
+	"\x15dead_letter_queue_arn\x18P \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x02H\x18R\x12deadLetterQueueArn\x88\x01\x01\x12?\n" +
+	"\x16maximum_retry_attempts\x18Q \x01(\rB\x04\xf8\xc1\x18\x04H\x19R\x14maximumRetryAttempts\x88\x01\x01\x12'\n" +
 	"\n" +
 	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
 	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x0e\n" +
@@ -2819,7 +2858,8 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x11_message_group_idB\x1b\n" +
 	"\x19_message_deduplication_idB\x10\n" +
 	"\x0e_partition_keyB\x12\n" +
-	"\x10_invocation_typeB\x18\n" +
+	"\x10_invocation_typeB\x0f\n" +
+	"\r_wrap_recordsB\x18\n" +
 	"\x16_dead_letter_queue_arnB\x19\n" +
 	"\x17_maximum_retry_attempts\"\x96\x01\n" +
 	"\x12UpdatePipeResponse\x12*\n" +
@@ -2862,7 +2902,7 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x04pipe\x18\x01 \x01(\v2\x10.bascule.v1.PipeB\x04\xd0\xc1\x18\x01R\x04pipe\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"4\n" +
 	"\x14GetPipeStatusRequest\x12\x1c\n" +
-	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\"\xba\x05\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\"\x85\x06\n" +
 	"\x15GetPipeStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06health\x18\x02 \x01(\x0e2\x16.bascule.v1.PipeHealthR\x06health\x12\x18\n" +
@@ -2881,7 +2921,8 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"last_error\x18\r \x01(\tR\tlastError\x12B\n" +
 	"\x0flast_error_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12B\n" +
 	"\x0ffailing_records\x18\x0f \x03(\v2\x19.bascule.v1.FailingRecordR\x0efailingRecords\x12#\n" +
-	"\rfailing_count\x18\x10 \x01(\x04R\ffailingCountB\n" +
+	"\rfailing_count\x18\x10 \x01(\x04R\ffailingCount\x12I\n" +
+	"\x13recent_dead_letters\x18\x11 \x03(\v2\x19.bascule.v1.FailingRecordR\x11recentDeadLettersB\n" +
 	"\n" +
 	"\b_backlog\"\xa2\x01\n" +
 	"\rFailingRecord\x12\x12\n" +
@@ -3012,28 +3053,29 @@ var file_bascule_v1_pipes_proto_depIdxs = []int32{
 	29, // 38: bascule.v1.GetPipeStatusResponse.oldest_record_time:type_name -> google.protobuf.Timestamp
 	29, // 39: bascule.v1.GetPipeStatusResponse.last_error_time:type_name -> google.protobuf.Timestamp
 	24, // 40: bascule.v1.GetPipeStatusResponse.failing_records:type_name -> bascule.v1.FailingRecord
-	29, // 41: bascule.v1.FailingRecord.since:type_name -> google.protobuf.Timestamp
-	8,  // 42: bascule.v1.Pipes.CreatePipe:input_type -> bascule.v1.CreatePipeRequest
-	10, // 43: bascule.v1.Pipes.DescribePipe:input_type -> bascule.v1.DescribePipeRequest
-	12, // 44: bascule.v1.Pipes.UpdatePipe:input_type -> bascule.v1.UpdatePipeRequest
-	14, // 45: bascule.v1.Pipes.DeletePipe:input_type -> bascule.v1.DeletePipeRequest
-	16, // 46: bascule.v1.Pipes.ListPipes:input_type -> bascule.v1.ListPipesRequest
-	18, // 47: bascule.v1.Pipes.StartPipe:input_type -> bascule.v1.StartPipeRequest
-	20, // 48: bascule.v1.Pipes.StopPipe:input_type -> bascule.v1.StopPipeRequest
-	22, // 49: bascule.v1.Pipes.GetPipeStatus:input_type -> bascule.v1.GetPipeStatusRequest
-	9,  // 50: bascule.v1.Pipes.CreatePipe:output_type -> bascule.v1.CreatePipeResponse
-	11, // 51: bascule.v1.Pipes.DescribePipe:output_type -> bascule.v1.DescribePipeResponse
-	13, // 52: bascule.v1.Pipes.UpdatePipe:output_type -> bascule.v1.UpdatePipeResponse
-	15, // 53: bascule.v1.Pipes.DeletePipe:output_type -> bascule.v1.DeletePipeResponse
-	17, // 54: bascule.v1.Pipes.ListPipes:output_type -> bascule.v1.ListPipesResponse
-	19, // 55: bascule.v1.Pipes.StartPipe:output_type -> bascule.v1.StartPipeResponse
-	21, // 56: bascule.v1.Pipes.StopPipe:output_type -> bascule.v1.StopPipeResponse
-	23, // 57: bascule.v1.Pipes.GetPipeStatus:output_type -> bascule.v1.GetPipeStatusResponse
-	50, // [50:58] is the sub-list for method output_type
-	42, // [42:50] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	24, // 41: bascule.v1.GetPipeStatusResponse.recent_dead_letters:type_name -> bascule.v1.FailingRecord
+	29, // 42: bascule.v1.FailingRecord.since:type_name -> google.protobuf.Timestamp
+	8,  // 43: bascule.v1.Pipes.CreatePipe:input_type -> bascule.v1.CreatePipeRequest
+	10, // 44: bascule.v1.Pipes.DescribePipe:input_type -> bascule.v1.DescribePipeRequest
+	12, // 45: bascule.v1.Pipes.UpdatePipe:input_type -> bascule.v1.UpdatePipeRequest
+	14, // 46: bascule.v1.Pipes.DeletePipe:input_type -> bascule.v1.DeletePipeRequest
+	16, // 47: bascule.v1.Pipes.ListPipes:input_type -> bascule.v1.ListPipesRequest
+	18, // 48: bascule.v1.Pipes.StartPipe:input_type -> bascule.v1.StartPipeRequest
+	20, // 49: bascule.v1.Pipes.StopPipe:input_type -> bascule.v1.StopPipeRequest
+	22, // 50: bascule.v1.Pipes.GetPipeStatus:input_type -> bascule.v1.GetPipeStatusRequest
+	9,  // 51: bascule.v1.Pipes.CreatePipe:output_type -> bascule.v1.CreatePipeResponse
+	11, // 52: bascule.v1.Pipes.DescribePipe:output_type -> bascule.v1.DescribePipeResponse
+	13, // 53: bascule.v1.Pipes.UpdatePipe:output_type -> bascule.v1.UpdatePipeResponse
+	15, // 54: bascule.v1.Pipes.DeletePipe:output_type -> bascule.v1.DeletePipeResponse
+	17, // 55: bascule.v1.Pipes.ListPipes:output_type -> bascule.v1.ListPipesResponse
+	19, // 56: bascule.v1.Pipes.StartPipe:output_type -> bascule.v1.StartPipeResponse
+	21, // 57: bascule.v1.Pipes.StopPipe:output_type -> bascule.v1.StopPipeResponse
+	23, // 58: bascule.v1.Pipes.GetPipeStatus:output_type -> bascule.v1.GetPipeStatusResponse
+	51, // [51:59] is the sub-list for method output_type
+	43, // [43:51] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_pipes_proto_init() }

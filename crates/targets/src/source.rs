@@ -217,4 +217,6 @@ pub struct Backlog {
     pub records: u64,
     /// When the oldest was created, if the source can tell without fetching it.
     pub oldest: Option<Millis>,
+    /// Whether a part of the source has not answered yet, so that there can be more records.
+    pub is_partial: bool,
 }

@@ -129,9 +129,10 @@ async fn real_records_reach_a_bus_once_and_in_order_through_kills() -> Outcome {
     let mut nodes = Nodes::form(&Plan { ways: Ways::Straight, ..Plan::zones(3) }).await?;
     let source = source(&kafka, &nodes.client(1).await?).await?;
     let ended = kit::endure(&mut nodes, source, &mut Producer { kafka: &kafka, round: 0 }).await;
-    // This tells a fault of the pipe from one of the broker, which is killed right after a commit.
+    // This tells a fault of the pipe from one of the broker, which is killed too.
     let committed = kafka.broker.run(&Command::Count { topic: TOPIC })?;
-    ensure!(committed == kit::size().0, "Kafka itself has {committed} committed records. The pipe: {ended:?}");
+    let log = kafka.broker.warnings();
+    ensure!(committed == kit::size().0, "Kafka itself has {committed} committed records. The pipe: {ended:?}\n{log}");
     ended?;
     until_no_lag(&kafka).await?;
     nodes.end()

@@ -149,7 +149,7 @@ impl Source for SqsSource {
             let seconds = seconds.ok_or_else(super::errors::garbled)?;
             let seconds = seconds.clamp(VISIBILITY_MIN_SECONDS, VISIBILITY_LIMIT_SECONDS);
             self.visibility_seconds.store(seconds, Ordering::Relaxed);
-            Ok(Backlog { records: visible.unwrap_or(0).saturating_add(hidden.unwrap_or(0)), oldest: None })
+            Ok(Backlog { records: visible.unwrap_or(0).saturating_add(hidden.unwrap_or(0)), ..Backlog::default() })
         })
     }
 }

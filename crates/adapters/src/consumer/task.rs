@@ -125,7 +125,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, P: Protocol> Task<S, P> {
             match answered {
                 Answer::Acknowledged => self.confirms.pop_front().into_iter().for_each(|reply| answer(reply, ())),
                 Answer::Counted(records) => {
-                    let backlog = Backlog { records, oldest: turn.messages.oldest() };
+                    let backlog = Backlog { records, oldest: turn.messages.oldest(), is_partial: false };
                     self.counts.drain(..).for_each(|reply| answer(reply, backlog));
                 }
                 Answer::Closed => return Ok(true),

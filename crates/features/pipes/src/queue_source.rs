@@ -233,7 +233,11 @@ impl Source for QueueSource {
             let queue = self.call(request, Duration::ZERO).await.map_err(|it| failure("count", &it.message))?;
             let (now, age_ms) = (self.pipe.context().clock.wall(), queue.oldest_message_age_seconds * 1_000);
             let records = queue.visible_message_count + queue.in_flight_message_count;
-            Ok(Backlog { records, oldest: (records > 0).then(|| Millis(now.0.saturating_sub(age_ms))) })
+            Ok(Backlog {
+                records,
+                oldest: (records > 0).then(|| Millis(now.0.saturating_sub(age_ms))),
+                is_partial: false,
+            })
         })
     }
 }

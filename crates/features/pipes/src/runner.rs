@@ -24,7 +24,7 @@ const STEADY_SESSION_MS: u64 = 10_000;
 /// What outlasts a connection to the source.
 pub(crate) struct Memory {
     pub(crate) retries: Retries,
-    /// The identities of the records that were done when their session ended. They are not sent again.
+    /// The identities of the records that are done, but had to go back to the source. They are not sent again.
     pub(crate) unconfirmed: HashSet<String>,
     pub(crate) reporter: Reporter,
     /// How often in a row the source has not told its backlog.

@@ -25,6 +25,7 @@ use crate::limits::{
 use crate::pipe::{Permits, Pipe};
 use crate::retries::backoff_ms;
 use crate::runner::Memory;
+use crate::settings::is_bus;
 use crate::window::{Done, Finished, Job, Open, Verdict, Window};
 
 /// The pause after a change has interrupted a call, and between two looks at a lease that has lapsed.
@@ -287,8 +288,11 @@ impl Session<'_> {
                     self.stop();
                 }
             }),
-            Event::JobEnded(job, Ended { outcomes, blocked, dead_letters }) => {
-                let Memory { retries, reporter, .. } = self.memory;
+            Event::JobEnded(mut job, Ended { outcomes, blocked, dead_letters }) => {
+                let Memory { retries, reporter, unconfirmed, .. } = self.memory;
+                if is_bus(&self.pipe.settings.target.arn) {
+                    unconfirmed.extend(job.keep_done(&outcomes));
+                }
                 for (at, why) in dead_letters {
                     reporter.add_dead_letter(&job.records[at].record, job.failures + 1, why);
                 }
@@ -341,6 +345,11 @@ impl Session<'_> {
     }
 
     fn counted(&mut self, backlog: Backlog, now: BootMillis) {
+        // Such a count does not show that the source is empty.
+        if backlog.is_partial && backlog.records == 0 {
+            (self.count_due, self.may_have_backlog) = (Some(after(now, CHECK_INTERVAL_MS)), true);
+            return;
+        }
         (self.count_due, self.memory.backlog_failures) = (Some(after(now, BACKLOG_INTERVAL_MS)), 0);
         self.may_have_backlog |= backlog.records > 0;
         if !self.may_have_backlog {

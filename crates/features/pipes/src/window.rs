@@ -100,6 +100,25 @@ pub(crate) struct Job {
     pub(crate) failures: u32,
 }
 
+impl Job {
+    /// Marks the records that are done behind one of their group that is not, so that they are not sent again. Returns
+    /// their identities. A bus orders by key, so it stores such records of a partition, and forgets them after a while.
+    pub(crate) fn keep_done(&mut self, outcomes: &[Outcome]) -> Vec<String> {
+        let (mut identities, mut held_group) = (Vec::new(), None);
+        for (Open { record, verdict, .. }, outcome) in self.records.iter_mut().zip(outcomes) {
+            match outcome {
+                Outcome::Done(done) if held_group == Some(&record.group) => {
+                    *verdict = Verdict::Confirm(*done);
+                    identities.extend(record.identity.clone());
+                }
+                Outcome::Done(_) => {}
+                Outcome::Failed(_) | Outcome::NotTried => held_group = Some(&record.group),
+            }
+        }
+        identities
+    }
+}
+
 /// A record that is done and not confirmed.
 pub(crate) struct Finished {
     pub(crate) handle: Handle,

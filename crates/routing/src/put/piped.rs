@@ -23,7 +23,7 @@ pub struct PipedEvent {
     pub id: EventId,
     /// What recognizes a repeat, if the record has an identity.
     pub token: Option<[u8; 16]>,
-    /// Events with the same number are in order: none is stored after one that is refused.
+    /// No event is stored after an invalid one with the same number. Other failures hold back only their ordering key.
     pub line: usize,
     /// The event.
     pub entry: Entry,

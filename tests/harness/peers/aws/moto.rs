@@ -6,7 +6,9 @@ use std::fs;
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
 use std::process::Command;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::thread;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use base64::Engine;
@@ -19,6 +21,7 @@ use crate::peers::aws::fake::{arrival, bus_entry, items, record, text};
 use crate::peers::aws::wire::{Request, Response};
 use crate::peers::aws::{ACCOUNT, Resource, SQS_FIFO};
 use crate::process::Server;
+use crate::wait::LONG_PAUSE;
 
 /// The queue that receives from a topic.
 const INBOX: &str = "inbox";
@@ -56,8 +59,11 @@ impl Moto {
         let host = self.address.to_string();
         let usual = [("host", host.as_str()), ("content-type", "application/json")];
         let headers = usual.iter().chain(headers).map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
-        let response =
-            Request { method: "POST".to_owned(), path: path.to_owned(), headers, body }.send(self.address)?;
+        let request = Request { method: "POST".to_owned(), path: path.to_owned(), headers, body };
+        let response = {
+            let _only = queue_lock(&request);
+            request.send(self.address)?
+        };
         ensure!(response.status < 300, "moto answered {}: {}", response.status, response.body);
         Ok(response.body)
     }
@@ -189,11 +195,38 @@ impl Moto {
     }
 }
 
-/// Passes a request to moto. A receive from a FIFO queue keeps only one message of each group: when the visibility
-/// timeout of several has ended, moto returns the last of them first, which SQS never does.
+/// Lets only one call to SQS run at a time. Moto can lose the messages that are sent during a deletion.
+fn queue_lock(request: &Request) -> Option<MutexGuard<'static, ()>> {
+    static LOCK: Mutex<()> = Mutex::new(());
+    let is_sqs = request.header("x-amz-target").starts_with("AmazonSQS.");
+    is_sqs.then(|| LOCK.lock().unwrap_or_else(PoisonError::into_inner))
+}
+
+/// Passes a request to moto. A long poll waits here, so that it does not hold the lock.
 pub(super) fn forward(request: &Request, resource: Resource, moto: SocketAddr) -> Outcome<Response> {
+    if request.header("x-amz-target") != "AmazonSQS.ReceiveMessage" {
+        let _only = queue_lock(request);
+        return request.send(moto);
+    }
+    let mut input: Value = serde_json::from_str(&request.body)?;
+    let deadline = Instant::now() + Duration::from_secs(input["WaitTimeSeconds"].as_u64().unwrap_or(0));
+    input["WaitTimeSeconds"] = 0.into();
+    let request = Request { body: input.to_string(), ..request.clone() };
+    loop {
+        let response = receive(&request, resource, moto)?;
+        if response.status != 200 || response.body.contains("ReceiptHandle") || Instant::now() >= deadline {
+            return Ok(response);
+        }
+        thread::sleep(LONG_PAUSE);
+    }
+}
+
+/// From a FIFO queue, keeps only one message of each group. When the visibility timeout of several has ended, moto
+/// returns the last of them first, which SQS never does.
+fn receive(request: &Request, resource: Resource, moto: SocketAddr) -> Outcome<Response> {
+    let _only = queue_lock(request);
     let mut response = request.send(moto)?;
-    if resource != SQS_FIFO || request.header("x-amz-target") != "AmazonSQS.ReceiveMessage" || response.status != 200 {
+    if resource != SQS_FIFO || response.status != 200 {
         return Ok(response);
     }
     let (input, output): (Value, Value) = (serde_json::from_str(&request.body)?, serde_json::from_str(&response.body)?);

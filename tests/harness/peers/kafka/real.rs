@@ -48,7 +48,8 @@ impl Process {
         command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"]);
         command.arg(format!("{0}/classes:{0}/libs/*", installed.display()));
         command.arg("KafkaPeer").arg(front.to_string()).current_dir(folder);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(File::create(folder.join("log"))?);
+        let log = File::options().create(true).append(true).open(folder.join("log"))?;
+        command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         let mut child = command.spawn().context("cannot start `java`")?;
         let (input, output) = child.stdin.take().zip(child.stdout.take()).context("no pipes")?;
         let (sender, lines) = mpsc::channel();
@@ -138,6 +139,12 @@ impl Broker {
         process.kill();
         *process = Process::start(self.front, &self.installed, self.folder.path())?;
         process.ask("", self.folder.path()).map(drop)
+    }
+
+    /// The broker's warnings and errors, over all its starts.
+    #[must_use]
+    pub fn warnings(&self) -> String {
+        fs::read_to_string(self.folder.path().join("log")).unwrap_or_default()
     }
 
     /// The file with the first records of a partition.

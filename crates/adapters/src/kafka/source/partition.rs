@@ -17,8 +17,8 @@ pub(super) struct Partition {
     pub(super) next: Option<i64>,
     /// The last known end of what can be read.
     pub(super) end: i64,
-    /// The last known end, including open transactions.
-    pub(super) high_watermark: i64,
+    /// The last known end, including open transactions. `None` until a leader has answered a fetch.
+    pub(super) high_watermark: Option<i64>,
     /// Since when the same open transaction has kept `end` from moving.
     pub(super) held_since: Option<BootMillis>,
     /// The newest open request that asks for `next`.
@@ -96,7 +96,7 @@ impl Partition {
     pub(super) fn set_ends(&mut self, end: i64, high_watermark: i64, now: BootMillis) {
         let since = self.held_since.filter(|_| end == self.end).unwrap_or(now);
         (self.end, self.high_watermark, self.held_since) =
-            (end, high_watermark, (end < high_watermark).then_some(since));
+            (end, Some(high_watermark), (end < high_watermark).then_some(since));
     }
 
     /// Returns whether that changed anything.

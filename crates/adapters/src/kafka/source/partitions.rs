@@ -386,10 +386,11 @@ impl Partitions {
                 partition.end = *end;
             }
         }
-        let mut backlog = Backlog::default();
+        let is_partial = self.all.iter().any(|partition| partition.high_watermark.is_none());
+        let mut backlog = Backlog { is_partial, ..Backlog::default() };
         for partition in &self.all {
             let Some(first) = partition.position() else { continue };
-            let end = partition.end.max(partition.high_watermark).max(partition.next.unwrap_or(0));
+            let end = partition.end.max(partition.high_watermark.unwrap_or(0)).max(partition.next.unwrap_or(0));
             let records = u64::try_from(end.saturating_sub(first.offset)).unwrap_or(0);
             backlog.records = backlog.records.saturating_add(records);
             backlog.oldest = backlog.oldest.into_iter().chain(first.created).min();

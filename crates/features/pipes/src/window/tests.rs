@@ -57,6 +57,17 @@ fn a_batch_waits_for_its_window_unless_it_is_full() {
 }
 
 #[test]
+fn what_a_bus_has_stored_behind_a_blocked_record_is_not_sent_again() {
+    let (mut window, mut retries) = filled(Pacing { job_records: 4, ..PACING }, "aaab");
+    let (mut job, done) = (window.next_job(&retries, START).unwrap(), Outcome::Done(Done::Delivered));
+    let outcomes = vec![done.clone(), Outcome::NotTried, done.clone(), done];
+    assert_eq!(job.keep_done(&outcomes), ["r2"]);
+    window.finish((job, outcomes), &mut retries, &mut |_| {}, START);
+    let verdicts: Vec<_> = window.next_job(&retries, START).unwrap().records.into_iter().map(|it| it.verdict).collect();
+    assert_eq!(verdicts, [Verdict::Send, Verdict::Confirm(Done::Delivered)]);
+}
+
+#[test]
 fn a_failure_releases_the_rest_of_its_group_and_pauses_only_that() {
     let (mut window, mut retries) = filled(Pacing { job_records: 4, ..PACING }, "baaaa");
     let (job, done) = (window.next_job(&retries, START).unwrap(), Outcome::Done(Done::Delivered));

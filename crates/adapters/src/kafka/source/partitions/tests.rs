@@ -185,6 +185,7 @@ fn errors_fail_the_source_at_once_or_when_they_last() {
 #[test]
 fn a_long_transaction_and_a_failing_partition_are_named() {
     let mut world = World::new(&[0]);
+    assert!(world.source.backlog(&[]).is_partial);
     for (uncommitted, error_code, after_ms, expected) in [
         (5, 0, 0, None),
         (5, 0, USUAL_TRANSACTION_MS, Some("60 s behind an open transaction at offset 0")),
@@ -202,7 +203,7 @@ fn a_long_transaction_and_a_failing_partition_are_named() {
             expected.map(|_| true),
             "{delay:?}"
         );
-        assert_eq!(world.source.backlog(&[]).records, uncommitted.cast_unsigned());
+        assert_eq!(world.source.backlog(&[]), Backlog { records: uncommitted.cast_unsigned(), ..Backlog::default() });
     }
 }
 
