@@ -61,6 +61,9 @@ async fn commands_manage_pipes() -> Outcome {
             ("pipe start p", 0, "started"),
         ],
     )?;
+    let repeated = r#"pipe update p --validate-only --filter {"body":[1],"body":[2]}"#;
+    let warnings = answer(&terminal, repeated, 0)?["Warnings"].to_string();
+    assert!(warnings.contains("FIELD_REPLACED") && !warnings.contains("IMPOSSIBLE"), "{warnings}");
     let it = answer(&terminal, "pipe describe p", 0)?;
     let found =
         json!([it["FilterCriteria"]["Filters"][0], it["InputTemplate"], it["MaxConcurrency"], it["DesiredState"]]);

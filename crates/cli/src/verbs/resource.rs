@@ -12,6 +12,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::pattern;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{self, Column, CommandOutput, OutputBlock};
+use bascule_pattern::lint::Code;
 use bascule_plan::resource_type::{ResourceType, warning};
 
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, names};
@@ -182,9 +183,17 @@ fn changed(text: String, resource: Option<&Fields>, request: &Fields, response: 
     let (of_cluster, of_policy) = output::warning::in_response(response);
     let mut warnings = pattern::warnings(&request.text("event_pattern"));
     let filters = request.messages_in("filter_criteria").into_iter().flat_map(|it| it.messages_in("filters"));
-    warnings.extend(filters.flat_map(|filter| pattern::warnings(&filter.text("pattern"))));
+    warnings.extend(filters.flat_map(|filter| filter_warnings(&filter.text("pattern"))));
     warnings.extend(of_cluster.into_iter().chain(of_policy.into_iter().map(about_policy)));
     outcome.with_warnings(&warnings)
+}
+
+/// The record of a pipe has other fields than an event, so what no event can have is no mistake here.
+fn filter_warnings(text: &str) -> Vec<Warning> {
+    let about_events = [Code::MatchesNothing, Code::FieldImpossible, Code::ValueImpossible].map(Code::word);
+    let mut warnings = pattern::warnings(text);
+    warnings.retain(|it| !about_events.contains(&it.warning_code.as_str()));
+    warnings
 }
 
 fn about_policy(it: PolicyWarning) -> Warning {
