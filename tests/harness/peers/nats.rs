@@ -84,6 +84,12 @@ fn serve(mut client: &TcpStream, state: &Mutex<State>) -> Outcome {
                 if subject == "events.silent" {
                     continue;
                 }
+                // A health check asks this. It is no message, so it must not count as an arrival.
+                if subject == "$JS.API.STREAM.NAMES" {
+                    let reply = r#"{"streams":["EVENTS"]}"#;
+                    client.write_all(format!("MSG {reply_to} 1 {}\r\n{reply}\r\n", reply.len()).as_bytes())?;
+                    continue;
+                }
                 let reply = match broker::receive(state, arrival(subject, &headers, body)) {
                     Behaviour::Accept => r#"{"stream":"EVENTS","seq":1}"#,
                     Behaviour::Throttle => r#"{"error":{"code":429,"err_code":10167}}"#,
