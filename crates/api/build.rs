@@ -32,7 +32,8 @@ const REGION: &str = "bascule/region/v1";
 const RECEIVER: &str = "bascule/v1/receiver.proto";
 
 /// Messages that contain secrets or user content. `src/redact.rs` implements their `Debug`.
-const REDACTED: [&str; 18] = [
+const REDACTED: [&str; 19] = [
+    ".bascule.v1.FailMessageRequest",
     ".bascule.admin.v1.BlockedKey",
     ".bascule.admin.v1.AuditRecord",
     ".bascule.v1.ArchivedEvent",

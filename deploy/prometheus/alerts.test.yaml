@@ -43,6 +43,7 @@ tests:
   - {series: 'bascule_bus_refused_events_total{job="bascule", instance="a", account="1", bus="busy"}', values: '4x60 4+1x29'}
   - {series: 'bascule_rule_failed_invocations_total{job="bascule", instance="a", account="1", bus="busy", rule="r"}', values: '7x60 7+1x29'}
   - {series: 'bascule_rule_backlog_age_seconds{job="bascule", instance="a", account="1", bus="busy", rule="r"}', values: '0x20 45 0x38 60+60x29'}
+  - {series: 'bascule_queue_dead_letters{job="bascule", instance="a", account="1", queue="q"}', values: '0x20 1 0x38 1x29'}
   - {series: 'bascule_queue_backlog_age_seconds{job="bascule", instance="a", account="1", queue="q"}', values: '0x20 905 0x38 60+60x29'}
   # On a quiet bus, the series appear with a single event.
   - {series: 'bascule_bus_events_published_total{job="bascule", instance="a", account="1", bus="quiet"}', values: '_x82 1x8'}
@@ -59,6 +60,7 @@ tests:
     - {labels: '{alertname="BasculeBusRefusesEvents"}', value: 1}
     - {labels: '{alertname="BasculeRuleFailedInvocations"}', value: 2}
     - {labels: '{alertname="BasculeRuleBacklog"}', value: 1}
+    - {labels: '{alertname="BasculeQueueDeadLetters"}', value: 1}
     - {labels: '{alertname="BasculeQueueStalled"}', value: 1}
     - {labels: '{alertname="BasculeNodeDown"}', value: 1}
     - {labels: '{alertname="BasculeNodeHung"}', value: 1}

@@ -53,6 +53,14 @@ groups:
     annotations:
       summary: An event has waited five minutes for a target of rule {{ $labels.rule }} on bus {{ $labels.bus }}.
       runbook_url: docs/troubleshooting.md#backlog
+  - alert: BasculeQueueDeadLetters
+    # The wait covers a dead-letter queue that has a consumer of its own.
+    expr: sum by (job, account, queue) (bascule_queue_dead_letters) > 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: Dead-letter queue {{ $labels.queue }} has messages that failed.
+      runbook_url: docs/guides/queues.md#messages-that-keep-failing
   - alert: BasculeQueueStalled
     # A message can be delayed for up to 900 seconds on purpose.
     expr: max by (job, account, queue) (bascule_queue_backlog_age_seconds) > 930

@@ -138,6 +138,7 @@ ALWAYS: dict[str, Values] = {
     "PutRegistryPolicy.policy": _grant("schemas:*"),
     "CheckPolicy.document": _grant("*"),
     "action action_name action_names": ["events:PutEvents"],
+    "FailMessage.error": ["it failed"],
     "Queues.action_names": ["SendMessage", "ReceiveMessage"],
     "identity identities": lambda d: f"spiffe://sequences/{d.name()}",
     "version_id": ["v1", "v2"],

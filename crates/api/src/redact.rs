@@ -31,6 +31,15 @@ impl fmt::Debug for ArchivedEvent {
     }
 }
 
+impl fmt::Debug for crate::v1::FailMessageRequest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FailMessageRequest")
+            .field("queue_name", &self.queue_name)
+            .field("error", &RedactedLength(self.error.len()))
+            .finish_non_exhaustive()
+    }
+}
+
 impl fmt::Debug for BlockedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("BlockedKey").field("event_id", &self.event_id).finish_non_exhaustive()

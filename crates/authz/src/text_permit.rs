@@ -44,6 +44,13 @@ impl TextPermit {
         Self { bus: letter.bus() }
     }
 
+    /// For a reader of an event who may also receive its message. The errors of a FIFO queue's consumers are bound to
+    /// the queue and not to the bus, so `owner` is whichever the message names.
+    #[must_use]
+    pub const fn for_errors_of_message(self, owner: Uid) -> Self {
+        Self { bus: owner }
+    }
+
     /// For the delivery log of a bus, if that holds the content of events.
     #[must_use]
     pub fn for_delivery_log(bus: &Bus) -> Option<Self> {

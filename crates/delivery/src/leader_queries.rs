@@ -17,7 +17,7 @@ use bascule_model::id::EventId;
 use bascule_model::name::AccountId;
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
-use bascule_statemachine::codec::shard::{Command, Expire, Item, KeyHeads, Kind, Receive, Settle, Settlement};
+use bascule_statemachine::codec::shard::{Command, Expire, Fail, Item, KeyHeads, Kind, Receive, Settle, Settlement};
 use bascule_statemachine::control;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::{Propose, ProposeError};
@@ -244,6 +244,24 @@ impl LeaderQueries for LocalQueries {
                 other => Err(unexpected_reply(group, other)),
             }
         })
+    }
+
+    fn fail(&self, group: GroupId, fail: Fail) -> PortFuture<'_, Result<SettleResult, LeaderQueryError>> {
+        Box::pin(async move {
+            match self.command(group, Kind::Fail(fail)).await? {
+                Some(Reply::Settled(settled)) if settled.len() == 1 => Ok(settled[0]),
+                other => Err(unexpected_reply(group, other)),
+            }
+        })
+    }
+
+    fn hidden_here(&self, queue: Uid, limit_rows: usize) -> Vec<(GroupId, Sequence, Uid)> {
+        let of_group = |group: GroupId| {
+            let (rows, now) = self.rows_and_time(group).ok()?;
+            let hidden = read::visible_from(&*rows, queue, now.plus(1).0, limit_rows).ok()?;
+            Some(hidden.into_iter().map(move |(_, sequence, target)| (group, sequence, target)))
+        };
+        self.0.leadership.led().into_iter().filter_map(of_group).flatten().collect()
     }
 
     fn purge(

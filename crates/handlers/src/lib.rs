@@ -35,9 +35,10 @@ pub struct ApiService {
 /// Defines a feature's `Handlers` and its `FEATURE`, from the names of its operations.
 ///
 /// `state: Type;` before them gives the handlers a field `state`, which starts with its default.
+/// `state: Type => function;` also calls the function with the new handlers.
 #[macro_export]
 macro_rules! feature {
-    (state: $state:ty; $($operation:ident)+) => {
+    (state: $state:ty $(=> $start:path)?; $($operation:ident)+) => {
         /// Serves this feature's operations.
         #[derive(Clone)]
         pub struct Handlers {
@@ -58,7 +59,9 @@ macro_rules! feature {
         pub const FEATURE: bascule_ingress::routes::Feature = bascule_ingress::routes::Feature {
             handlers: |stack, services| {
                 let api = $crate::ApiService { stack: std::sync::Arc::clone(stack), services: services.clone() };
-                std::sync::Arc::new(Handlers { api, state: Default::default() })
+                let handlers = std::sync::Arc::new(Handlers { api, state: Default::default() });
+                $($start(&handlers);)?
+                handlers
             },
             routes: ROUTES,
         };

@@ -29,6 +29,7 @@ pub use call::caller_account;
 pub use call::note;
 pub use call::note_decision;
 pub use call::required;
+pub(crate) use call::user_agent;
 pub(crate) use connection::{Connection, TlsDetails};
 pub use entrances::INTERNAL_LISTENER;
 pub use facts::clean;

@@ -164,13 +164,23 @@ pub(crate) fn required(
     (route.accesses)(request, scope)
 }
 
-/// The handlers of all features, for one listener.
+/// The handlers of all features.
 pub(crate) struct Routes {
     by_operation: Vec<Option<(Arc<AnyHandlers>, Calls)>>,
 }
 
 impl Routes {
-    pub(crate) fn new(stack: &Arc<Stack>, services: &Services) -> Self {
+    /// Returns the node's handlers. Its listeners share them, so that a feature's state covers the calls of all.
+    pub(crate) fn shared(stack: &Arc<Stack>, services: &Services) -> Arc<Self> {
+        let mut known = stack.routes.lock();
+        known.upgrade().unwrap_or_else(|| {
+            let routes = Arc::new(Self::new(stack, services));
+            *known = Arc::downgrade(&routes);
+            routes
+        })
+    }
+
+    fn new(stack: &Arc<Stack>, services: &Services) -> Self {
         stack.observe_puts(services);
         let mut by_operation = vec![None; Operation::ALL.len()];
         for feature in services.features {

@@ -43,7 +43,7 @@ impl<Q: OperationRequest<Form = Unary>> ApiRequest for Q {}
 
 /// Authenticates the callers of the HTTPS listener.
 pub struct SignedApi {
-    routes: Routes,
+    routes: Arc<Routes>,
     sessions: sessions::Handlers,
     stack: Arc<Stack>,
     services: Services,
@@ -54,7 +54,7 @@ impl SignedApi {
     #[must_use]
     pub fn new(stack: &Arc<Stack>, services: &Services) -> Arc<Self> {
         Arc::new(Self {
-            routes: Routes::new(stack, services),
+            routes: Routes::shared(stack, services),
             sessions: sessions::Handlers::new(stack, services),
             stack: Arc::clone(stack),
             services: services.clone(),

@@ -41,9 +41,4 @@ impl Access {
     pub fn to_discover(arn: &str, request_scope: &RequestScope) -> Self {
         Self::to_read_events(Operation::TailEvents, arn, request_scope).with_text("bascule:ReadFor", "discovery")
     }
-
-    /// The permission to see how many messages a queue has.
-    pub fn to_count_messages(queue: &str, request_scope: &RequestScope) -> Self {
-        Self::of(Operation::DescribeQueue, request_scope.queue(queue))
-    }
 }

@@ -34,6 +34,8 @@ pub enum Topic {
     RelayedCalls = 6,
     /// How a pipe is doing.
     Pipes = 7,
+    /// Who consumes a queue.
+    Consumers = 8,
 }
 
 /// Returns how long a node may take to answer a question about the topic with this number.

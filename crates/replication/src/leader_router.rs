@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, NodeId, Sequence, Uid};
-use bascule_statemachine::codec::shard::{KeyHeads, Receive, Settlement};
+use bascule_statemachine::codec::shard::{Fail, KeyHeads, Receive, Settlement};
 use bascule_statemachine::limits::DEAD_LETTER_PAGE_LIMIT_ROWS;
 use bascule_statemachine::ports::propose::ProposeError;
 use bascule_statemachine::ports::query::forwarded::{ForwardedQuery, QueryResponse};
@@ -310,6 +310,14 @@ impl LeaderQueries for LeaderRouter {
         settlements: Vec<Settlement>,
     ) -> PortFuture<'_, Result<Vec<SettleResult>, LeaderQueryError>> {
         Box::pin(self.retry_until_leader(move || self.query_handler.settle(group, settlements.clone())))
+    }
+
+    fn fail(&self, group: GroupId, fail: Fail) -> PortFuture<'_, Result<SettleResult, LeaderQueryError>> {
+        Box::pin(self.retry_until_leader(move || self.query_handler.fail(group, fail.clone())))
+    }
+
+    fn hidden_here(&self, queue: Uid, limit_rows: usize) -> Vec<(GroupId, Sequence, Uid)> {
+        self.query_handler.hidden_here(queue, limit_rows)
     }
 
     fn purge(

@@ -415,6 +415,8 @@ fn is_clear(command: &Command) -> bool {
             true
         }
         Some(Kind::SendMessages(_) | Kind::Redeliver(_) | Kind::AppendLog(_)) => true,
+        // Its error is encrypted already.
+        Some(Kind::Fail(_)) => true,
         Some(Kind::CloseAttempt(_) | Kind::ExpireTokens(_) | Kind::UnblockKey(_) | Kind::MoveSlots(_)) => true,
         Some(Kind::Detach(detach)) => detach.pending.iter().all(|owed| owed.fault.is_empty()),
         Some(Kind::ControlReplay(_) | Kind::ForgetReplay(_) | Kind::CountUsage(_)) => true,

@@ -19,10 +19,11 @@ use bytes::Bytes;
 use bascule_model::id::{ArrivalId, EventId};
 use bascule_model::time::Millis;
 use bascule_model::trace::{Sampler, Span, TraceContext};
-use bascule_model::uid::GroupId;
+use bascule_model::uid::{GroupId, Uid};
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Attempt, Origin, Stamp};
 use bascule_statemachine::shard::facts::Fact;
+use bascule_statemachine::shard::message_steps::MessageSteps;
 use bascule_statemachine::shard::stored::StoredEvent;
 use bascule_view::{Bus, Lane, View};
 
@@ -40,6 +41,10 @@ pub enum Step<'a> {
     GaveUp(&'a GaveUp<'a>),
     /// A delivery was due, but had to wait for its target's rate limit. At most once a second per lane.
     Throttled(&'a Lane),
+    /// Something happened to messages in a queue. The node that served a receive reports it, and the leader the rest.
+    Messages(&'a MessageSteps),
+    /// The queue with this uid got this many messages.
+    Enqueued(Uid, u64),
     /// This node's replica of a group has applied the entries up to an index. After a restart, some are applied again.
     Committed(GroupId, u64, &'a [Fact]),
 }

@@ -121,6 +121,9 @@ pub enum Feature {
     GivenRetryValues,
     /// Shard groups can be added, and ordering keys and tokens have slots that can move to them.
     Growth,
+    /// Consumers report failures, messages keep the last error, and the history follows messages into their queues.
+    /// Alarms on percentiles.
+    HandlerErrors,
     /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
     History,
     /// Certificates and sessions are on record, only those outlast a removal, and exposed keys have a deadline.
@@ -323,7 +326,7 @@ impl Feature {
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,
-            Self::Pipes | Self::Signers => 4,
+            Self::HandlerErrors | Self::Pipes | Self::Signers => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -11,6 +11,7 @@ mod archives;
 pub mod builtin_policies;
 mod buses;
 pub mod claims;
+mod dead_letter_queues;
 mod emulator;
 mod entries;
 pub mod freshness;

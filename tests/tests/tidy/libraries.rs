@@ -57,6 +57,7 @@ const LIBRARIES: &[(&str, AllowedCrates, &str)] = &[
             "telemetry",
             "regions",
             "history",
+            "queues",
             "quotas",
             "adapters",
             "statemachine",

@@ -192,6 +192,7 @@ async fn list_urls(
             name_prefix: prefix.to_owned(),
             allow_stale: round > 0,
             include_counts: false,
+            include_status: false,
             page_size,
             page_token,
         };

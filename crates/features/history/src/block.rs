@@ -7,6 +7,7 @@ use prost::{Enumeration, Message};
 
 use bascule_model::time::Millis;
 use bascule_statemachine::codec::shard::{Attempt, Event, Origin};
+use bascule_statemachine::shard::message_steps::MessageSteps;
 
 use crate::record::{EndRecord, EventRecord, Position, TargetName, violation};
 
@@ -25,7 +26,9 @@ pub(crate) struct Block {
     pub(crate) names: Vec<TargetName>,
     #[prost(message, repeated, tag = "5")]
     pub(crate) gaps: Vec<Gap>,
-    /// The account of each bus and target, by uid. Blocks of release 0.3 have none.
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) messages: Vec<MessageSteps>,
+    /// The account of each bus, target and queue, by uid. Blocks of release 0.3 have none.
     #[prost(btree_map = "uint64, uint64", tag = "6")]
     pub(crate) owners: BTreeMap<u64, u64>,
 }
@@ -171,10 +174,10 @@ impl Block {
         })
     }
 
-    /// The number of events, attempts and ends.
+    /// The number of events, attempts, ends and steps of messages.
     pub(crate) fn count(&self) -> u64 {
         let progress: usize = self.progress.iter().map(|of| of.attempts.len() + of.ends.len()).sum();
-        (self.events().count() + progress) as u64
+        (self.events().count() + progress + self.messages.iter().map(MessageSteps::count).sum::<usize>()) as u64
     }
 
     /// Returns the record of one of this block's events, without attempts and ends.

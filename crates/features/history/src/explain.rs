@@ -10,6 +10,7 @@
 mod answer;
 mod delivery;
 mod hints;
+mod in_queue;
 mod live;
 mod missed;
 mod reasons;
@@ -37,6 +38,7 @@ use bascule_ingress::ports::history::{EventHistory, ExplainQuery, SearchPage, Se
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
 use bascule_model::uid::{GroupId, Uid};
 use bascule_slots::FairSlots;
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::{DeliveryProgress, LeaderQueries, TrackedEvent};
 use bascule_view::{Lane, View};
 
@@ -93,6 +95,9 @@ impl Explainer {
             let lanes = runs.lanes.iter().copied().collect();
             records.retain(|record| record.is_run_of(&lanes, "") && record.received_ms >= runs.since.0);
         }
+        if query.view.has(Feature::HandlerErrors) {
+            self.history.add_message_steps(&query.view, &mut records, &mut coverage).await;
+        }
         let content = match records.first() {
             Some(record) => self.text(&query.view, record).await,
             None => Err(NoPayload::NotKept),
@@ -101,6 +106,7 @@ impl Explainer {
         for record in &mut records {
             texts::read_arrival(&mut reader, record).await;
             texts::read_deliveries(&mut reader, record).await;
+            texts::read_messages(&self.history, &query, record).await;
         }
         for live in live.values_mut() {
             texts::read_live(&mut reader, live).await;
@@ -194,7 +200,7 @@ impl Explainer {
     }
 
     async fn search_events(&self, query: SearchQuery) -> Option<SearchPage> {
-        let SearchQuery { view, bus, filter, texts, limit, cursor } = query;
+        let SearchQuery { view, bus, filter, texts, shows_preview, limit, cursor } = query;
         let outcomes = to_api::OUTCOMES.iter().filter(|(_, it)| filter.outcomes.contains(it));
         let filter = Filter {
             bus: bus.uid,
@@ -220,7 +226,10 @@ impl Explainer {
             };
             is_key_usable &= !matches!(text, Err(NoPayload::KeyUnavailable(_)));
             texts::read_arrival(&mut reader, record).await;
-            let mut event = to_api::recent_event(record, text.ok().as_deref().and_then(EventAttributes::of));
+            let mut event = to_api::recent_event(record, text.as_deref().ok().and_then(EventAttributes::of));
+            if shows_preview {
+                event.detail_preview = text.as_deref().ok().and_then(to_api::detail_preview).unwrap_or_default();
+            }
             // The rules of schedules are hidden.
             event.rule_names.retain(|_| filter.runs.is_none());
             events.push(event);

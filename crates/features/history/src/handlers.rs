@@ -15,7 +15,7 @@ use bascule_authz::payload_read::Origin;
 use bascule_handlers::page::{self, Page};
 use bascule_handlers::request_fields::{self, NameOrArn};
 use bascule_ingress::limits::PAGE_LIMIT_ITEMS;
-use bascule_ingress::ports::history::{ExplainQuery, Runs, SearchFilter, SearchQuery};
+use bascule_ingress::ports::history::{ExplainQuery, QueueRights, Runs, SearchFilter, SearchQuery};
 use bascule_ingress::services::Services;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
@@ -48,6 +48,7 @@ struct SearchInput {
     place: Place,
     schedule: String,
     filter: SearchFilter,
+    include_preview: bool,
     page: Page,
 }
 
@@ -132,7 +133,7 @@ fn check_search(permit: &Authorized, request: SearchEventsRequest) -> Result<Sea
     let limits = (PAGE_LIMIT_ITEMS, SEARCH_TOKEN_LIMIT_CHARS);
     let page = Page::check_within(permit, request.page_size, request.page_token, &filters, limits)?;
     let filter = SearchFilter { source, detail_type, pattern, runs: None, outcomes, invalid_only, from, to };
-    Ok(SearchInput { place, schedule, filter, page })
+    Ok(SearchInput { place, schedule, filter, include_preview: request.include_preview, page })
 }
 
 impl Handlers {
@@ -148,7 +149,20 @@ impl Handlers {
             .cloned()
             .collect();
         let texts = permit.text_permit(Operation::GetEvent, &arn);
-        let mut query = ExplainQuery { view, bus, runs, id, rule, shows_content: false, texts, other_buses };
+        let permit = Arc::new(permit);
+        let queue_rights = Arc::new({
+            let permit = Arc::clone(&permit);
+            move |queue: &str| {
+                let may =
+                    |operation| permit.account() == permit.caller_account() && permit.may_on_queue(operation, queue);
+                QueueRights {
+                    sees_consumers: may(Operation::DescribeQueueStatus),
+                    sees_errors: may(Operation::PeekMessages),
+                }
+            }
+        });
+        let mut query =
+            ExplainQuery { view, bus, runs, id, rule, shows_content: false, texts, other_buses, queue_rights };
         // The first check keeps a denial out of the audit record. The last records that the event was shown.
         query.shows_content = permit.may_read_events(Operation::GetEvent, &arn)
             && self.may_read_run(&permit, &query).await?
@@ -175,7 +189,7 @@ impl Handlers {
     }
 
     async fn search_events(&self, validated: Validated<SearchInput>) -> Result<SearchEventsResponse, Refusal> {
-        let (permit, SearchInput { place, schedule, mut filter, page }) = validated.into_parts();
+        let (permit, SearchInput { place, schedule, mut filter, include_preview, page }) = validated.into_parts();
         let Found { view, bus, arn, runs } = self.history_of(&permit, &place).await?;
         let pattern_applied = !filter.pattern.is_empty();
         if pattern_applied {
@@ -202,7 +216,12 @@ impl Handlers {
         let cursor = STANDARD_NO_PAD.decode(page.after(keys)?).map_err(|_| page::refused())?;
         let cursor = Some(cursor).filter(|cursor| !cursor.is_empty());
         let texts = permit.text_permit(Operation::GetEvent, &arn);
-        let query = SearchQuery { view, bus, filter, texts, limit: page.size(), cursor };
+        // The first check keeps a denial out of the audit record. The last records that events were shown.
+        let shows_preview = include_preview
+            && filter.runs.is_none()
+            && permit.may_read_events(Operation::GetEvent, &arn)
+            && permit.authorize_reading_events(Operation::GetEvent, &arn).is_ok();
+        let query = SearchQuery { view, bus, filter, texts, shows_preview, limit: page.size(), cursor };
         let mut found = self.services.history.search(query).await.ok_or_else(page::refused)?;
         for event in found.events.iter_mut().filter(|_| is_denied) {
             (event.source, event.detail_type) = Default::default();

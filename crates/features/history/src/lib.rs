@@ -10,6 +10,7 @@ mod encoded_block;
 pub mod explain;
 mod handlers;
 mod lookup;
+mod messages;
 mod node;
 mod payload_rates;
 pub mod query;

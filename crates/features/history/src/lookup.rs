@@ -8,8 +8,10 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use bascule_statemachine::shard::message_steps::{ID_BYTES, MessageSteps};
+
 use crate::block::{Block, Gap, GapCause, Listed};
-use crate::record::{EventRecord, Outcome, Position};
+use crate::record::{EventRecord, MessageRecord, Outcome, Position};
 use crate::segment::{Folder, Key, Page, Segment};
 use crate::store::Store;
 
@@ -183,5 +185,66 @@ impl Lookup {
             }
         }
         wanted.into_values().flatten().for_each(EventRecord::normalize);
+    }
+
+    /// Returns the steps of the messages with these ids, one message in each. None is older than `from_ms`.
+    pub(crate) fn find_steps(&mut self, ids: &[Vec<u8>], from_ms: u64) -> Vec<MessageSteps> {
+        let mut pages = BTreeSet::new();
+        for (at, segment) in self.segments.iter().enumerate() {
+            for id in ids.iter().filter(|_| segment.summary.written_ms.saturating_add(CLOCK_SKEW_MS) >= from_ms) {
+                let all = || (0..segment.summary.pages.len()).collect();
+                pages.extend(
+                    segment.pages_with(&self.folder, id).unwrap_or_else(all).into_iter().map(|number| (at, number)),
+                );
+            }
+        }
+        let (wanted, mut found) = (ids.iter().map(Vec::as_slice).collect::<BTreeSet<_>>(), Vec::new());
+        for page in self.bounded(pages.into_iter().collect()) {
+            for steps in self.read(page).iter().flat_map(|block| &block.messages) {
+                let own = steps.ids.chunks(ID_BYTES).enumerate().filter(|(_, id)| wanted.contains(id));
+                found.extend(own.map(|(at, _)| steps.only(at)));
+            }
+        }
+        found
+    }
+
+    /// Adds the steps that change the outcomes of these events, in the queues of an account. They have no errors.
+    pub(crate) fn add_message_outcomes(&mut self, records: &mut [EventRecord], account: u64) {
+        let oldest_ms = records.iter().map(|record| record.received_ms).min().unwrap_or(u64::MAX);
+        let key = Key::MessageOutcomes(account).hashed();
+        // A replica writes an event before the steps of its messages.
+        let later = self.pages().skip_while(|(_, page)| page.newest_ms < oldest_ms);
+        let pages: Vec<PageAt> = later.filter(|(_, page)| page.has(key)).map(|(at, _)| at).collect();
+        if pages.is_empty() {
+            return;
+        }
+        // For each message: the position of its record, its target, and the number of earlier moves.
+        let mut wanted = BTreeMap::new();
+        for (at, record) in records.iter().enumerate() {
+            let ids = record
+                .targets
+                .iter()
+                .filter_map(|it| Some((record.message_id(it.uid)?.0.to_vec(), (at, it.uid, 0_u32))));
+            wanted.extend(ids);
+        }
+        for page in self.bounded(pages) {
+            for block in self.read(page) {
+                let own = block
+                    .messages
+                    .iter()
+                    .filter(|it| it.changes_outcome() && block.owners.get(&it.queue) == Some(&account));
+                for (steps, nth, id) in
+                    own.flat_map(|it| it.ids.chunks(ID_BYTES).enumerate().map(move |(nth, id)| (it, nth, id)))
+                {
+                    let Some(&(at, target, moves)) = wanted.get(id) else { continue };
+                    if !steps.new_id.is_empty() {
+                        wanted.insert(steps.new_id.clone(), (at, target, moves + 1));
+                    }
+                    let step = MessageSteps { error: String::new(), ..steps.only(nth) };
+                    records[at].messages.push(MessageRecord { target, moves, step });
+                }
+            }
+        }
+        records.iter_mut().filter(|record| !record.messages.is_empty()).for_each(EventRecord::normalize);
     }
 }

@@ -25,6 +25,7 @@ use bascule_slots::FairSlots;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::propose::Propose;
+use bascule_statemachine::shard::message_steps::MessageSteps;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
@@ -83,7 +84,7 @@ pub struct HistoryPorts {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Question {
-    #[prost(oneof = "Asked", tags = "1, 2, 3")]
+    #[prost(oneof = "Asked", tags = "1, 2, 3, 4")]
     pub(crate) asked: Option<Asked>,
 }
 
@@ -96,6 +97,21 @@ pub(crate) enum Asked {
     /// The attempts and ends of events that the node may not have itself, such as after a replica has moved to it.
     #[prost(message, tag = "3")]
     Progress(Places),
+    /// Since feature level 4.
+    #[prost(message, tag = "4")]
+    Steps(MessageIds),
+}
+
+/// Asks what happened to the messages of an event.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct MessageIds {
+    #[prost(uint64, tag = "1")]
+    pub(crate) bus: u64,
+    #[prost(bytes = "vec", repeated, tag = "2")]
+    pub(crate) ids: Vec<Vec<u8>>,
+    /// When the event arrived.
+    #[prost(uint64, tag = "3")]
+    pub(crate) from_ms: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -163,6 +179,8 @@ pub(crate) struct Answer {
     pub(crate) since_ms: u64,
     #[prost(string, repeated, tag = "4")]
     pub(crate) notes: Vec<String>,
+    #[prost(message, repeated, tag = "5")]
+    pub(crate) steps: Vec<MessageSteps>,
 }
 
 impl Answer {
@@ -184,6 +202,17 @@ impl Answer {
         }
         Self { records, floor: floor.map(Position::to_bytes).unwrap_or_default(), ..Self::default() }
     }
+}
+
+/// Keeps the newest steps that fit into an answer.
+fn fitting(mut steps: Vec<MessageSteps>) -> Vec<MessageSteps> {
+    let mut bytes = 0;
+    let surplus = steps.iter().rposition(|step| {
+        bytes += step.encoded_len() + 4;
+        bytes > RECORDS_LIMIT_BYTES
+    });
+    steps.drain(..surplus.map_or(0, |at| at + 1));
+    steps
 }
 
 /// The fields of an event that a search compares.
@@ -317,6 +346,7 @@ impl NodeHistory {
             Asked::Find(find) => find.bus,
             Asked::Search(search) => search.bus,
             Asked::Progress(places) => places.records.first()?.bus,
+            Asked::Steps(asked) => asked.bus,
         };
         self.ports.views.current().bus_by_uid(Uid(bus)).map(|bus| bus.account)
     }
@@ -354,15 +384,20 @@ impl NodeHistory {
             limit = (search.limit as usize).clamp(1, limit);
             floor = floor.max(self.filter(&search, &mut records, limit, &mut about.notes).await);
         }
-        Some(Answer { since_ms: about.since_ms, notes: about.notes, ..Answer::of(records, floor, limit) })
+        Some(Answer {
+            since_ms: about.since_ms,
+            notes: about.notes,
+            steps: about.steps,
+            ..Answer::of(records, floor, limit)
+        })
     }
 
-    /// Returns the records, newest first; their floor; and an answer that has only `since_ms` and `notes`.
+    /// Returns the records, newest first; their floor; and an answer that has the rest.
     fn read(&self, asked: Asked) -> (Vec<EventRecord>, Option<Position>, Answer) {
         let node = self.ports.node.0;
         let oldest_ms = self.ports.clock.wall().0.saturating_sub(self.config.max_age_ms);
         let mut lookup = Lookup::of(&self.store.lock(), node);
-        let mut period = (oldest_ms, u64::MAX);
+        let (mut period, mut steps, account) = ((oldest_ms, u64::MAX), Vec::new(), self.account_of(&asked));
         let (mut records, floor) = match asked {
             Asked::Find(Find { bus, event_id }) => {
                 let mut records = lookup.find(bus, &event_id);
@@ -386,8 +421,15 @@ impl NodeHistory {
                 })
             }
             Asked::Progress(places) => (places.records, None),
+            Asked::Steps(MessageIds { ids, from_ms, .. }) => {
+                steps = fitting(lookup.find_steps(&ids, from_ms));
+                (Vec::new(), None)
+            }
         };
         lookup.add_progress(&mut records);
+        if let Some(account) = account {
+            lookup.add_message_outcomes(&mut records, account.number());
+        }
         // Read last, because segments may have been deleted meanwhile.
         let store = self.store.lock();
         store.gaps(period.0, period.1).into_iter().for_each(|gap| gap.add_to(&mut lookup.gaps));
@@ -395,7 +437,7 @@ impl NodeHistory {
         if lookup.is_cut {
             notes.push(format!("node {node} has too many records about these events to read them all"));
         }
-        (records, floor, Answer { since_ms: store.since_ms().max(oldest_ms), notes, ..Answer::default() })
+        (records, floor, Answer { since_ms: store.since_ms().max(oldest_ms), notes, steps, ..Answer::default() })
     }
 
     /// Keeps the first `limit` records that match. Returns the position of the last if others were not examined.

@@ -10,6 +10,7 @@ use opentelemetry::metrics::Meter;
 use prost::Message;
 
 use bascule_model::ambient::PortFuture;
+use bascule_model::arn::Arn;
 use bascule_model::id::EventId;
 use bascule_model::uid::Uid;
 use bascule_ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
@@ -20,14 +21,18 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_view::View;
 
-use crate::node::{Answer, Asked, Find, NodeHistory, PAGE_LIMIT_EVENTS, Places, Question, Search};
-use crate::record::{Coverage, EventRecord, Filter, Position};
+use crate::node::{Answer, Asked, Find, MessageIds, NodeHistory, PAGE_LIMIT_EVENTS, Places, Question, Search};
+use crate::record::{Coverage, EventRecord, Filter, MessageRecord, Position};
 use crate::writer;
 
 pub use crate::node::{HistoryConfig, HistoryPorts};
 
 /// How long a stop waits for the writer.
 const STOP_LIMIT: Duration = Duration::from_secs(1);
+
+/// The most messages of one event whose steps are looked up, and the most move tasks that each is followed through.
+const MESSAGES_LIMIT_COUNT: usize = 50;
+const MOVES_LIMIT_COUNT: u32 = 10;
 
 /// A cursor that no search returned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -150,6 +155,44 @@ impl History {
         }
         records.reverse();
         (records, coverage)
+    }
+
+    /// Adds all steps of an event's messages in the queues of its bus's account.
+    pub(crate) async fn add_message_steps(&self, view: &View, records: &mut [EventRecord], coverage: &mut Coverage) {
+        let Some((bus, from_ms)) = records.first().map(|first| (first.bus, first.received_ms)) else { return };
+        let account = view.bus_by_uid(Uid(bus)).map(|bus| bus.account);
+        let is_own_queue = |arn: &str| {
+            Arn::parse("Arn", arn).is_ok_and(|arn| arn.service() == "sqs" && view.account_here(&arn) == account)
+        };
+        // For each message: the position of its record, and its target.
+        let mut wanted = BTreeMap::new();
+        for (at, record) in records.iter().enumerate().rev() {
+            let queues = record.targets.iter().filter(|target| is_own_queue(&target.target_arn));
+            let ids = queues.filter_map(|target| Some((record.message_id(target.uid)?.0.to_vec(), (at, target.uid))));
+            wanted.extend(ids.take(MESSAGES_LIMIT_COUNT.saturating_sub(wanted.len())));
+        }
+        // These are found again, with their errors.
+        for (at, target) in wanted.values() {
+            records[*at].messages.retain(|it| it.target != *target);
+        }
+        let _slot = self.questions.acquire(account).await;
+        for moves in 0..=MOVES_LIMIT_COUNT {
+            if wanted.is_empty() {
+                break;
+            }
+            let asked = Asked::Steps(MessageIds { bus, ids: wanted.keys().cloned().collect(), from_ms });
+            let mut next = BTreeMap::new();
+            for step in self.ask(asked, coverage).await.into_iter().flat_map(|answer| answer.steps) {
+                let Some(&(at, target)) = wanted.get(&step.ids) else { continue };
+                // A target can have got another ARN while the event waited.
+                if view.queue_by_uid(Uid(step.queue)).is_none_or(|queue| Some(queue.account) == account) {
+                    next.extend((!step.new_id.is_empty()).then(|| (step.new_id.clone(), (at, target))));
+                    records[at].messages.push(MessageRecord { target, moves, step });
+                }
+            }
+            wanted = next;
+        }
+        records.iter_mut().for_each(EventRecord::normalize);
     }
 
     /// Returns up to `limit` events, and at most 1,000, newest first. The work per call is bounded, so a page may be

@@ -12,6 +12,9 @@ use bascule_model::uid::{NodeId, Uid};
 use bascule_routing::validation::REJECTED;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, Attribute, FinalStatus, Origin, Stamp};
 
+use crate::messages;
+pub use crate::messages::MessageRecord;
+
 /// How many of a target's first and last attempts a record keeps.
 const KEPT_ATTEMPTS: (usize, usize) = (5, 20);
 
@@ -70,6 +73,9 @@ pub struct EventRecord {
     /// The ends of its deliveries, oldest first.
     #[prost(message, repeated, tag = "17")]
     pub ends: Vec<EndRecord>,
+    /// What happened to its messages in queues. A search has only the steps that can change an outcome.
+    #[prost(message, repeated, tag = "18")]
+    pub messages: Vec<MessageRecord>,
 }
 
 /// Leaves out the frame, and all messages, which may quote an event or a response.
@@ -196,7 +202,7 @@ impl EventRecord {
     pub fn outcome_of(&self, target: u64) -> Outcome {
         let has_failed = |attempt: &Attempt| attempt.target == target && attempt.result() == AttemptResult::Failed;
         match self.ends.iter().rfind(|end| end.target == target).map(EndRecord::status) {
-            Some(FinalStatus::Delivered) => Outcome::Delivered,
+            Some(FinalStatus::Delivered) => self.outcome_in_queue(target),
             Some(FinalStatus::DeadLettered) => Outcome::DeadLettered,
             Some(FinalStatus::Cancelled) => Outcome::Cancelled,
             Some(FinalStatus::Undecryptable | FinalStatus::Expired | FinalStatus::Unspecified) => Outcome::Dropped,
@@ -242,6 +248,7 @@ impl EventRecord {
         });
         self.attempts = kept.collect();
         self.attempts.sort_by_key(|it| it.started_ms);
+        messages::normalize(&mut self.messages);
         self.ends.sort_by_key(|it| (it.target, it.at_ms));
         self.ends.dedup_by_key(|it| it.target);
         self.ends.sort_by_key(|it| it.at_ms);
@@ -259,6 +266,7 @@ impl EventRecord {
         self.targets.extend(other.targets);
         self.attempts.extend(other.attempts);
         self.ends.extend(other.ends);
+        self.messages.extend(other.messages);
         self.normalize();
     }
 
@@ -274,6 +282,7 @@ impl EventRecord {
         if self.encoded_len() > bytes {
             self.attempts.iter_mut().for_each(|attempt| attempt.message.clear());
             self.ends.iter_mut().for_each(|end| end.attributes.clear());
+            self.messages.iter_mut().for_each(|it| it.step.error.clear());
         }
         while self.attempts.len() > self.targets.len() && self.encoded_len() > bytes {
             self.attempts.drain(..self.attempts.len().div_ceil(2));

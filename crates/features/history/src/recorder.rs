@@ -16,13 +16,14 @@ use bascule_statemachine::codec::payload::Payload;
 use bascule_statemachine::codec::shard::{Event, Origin};
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::facts::{EndedFact, Fact, StoredFact};
+use bascule_statemachine::shard::message_steps::{MessageSteps, StepKind};
 use bascule_view::store::ViewStore;
 use bascule_view::{Bus, View};
 
 use crate::block::{Arrivals, Block, Ended, Gap, GapCause, KeptEvent, Progress};
 use crate::payload_rates::{Burst, PayloadRates};
 use crate::record::EndRecord;
-use crate::shares::owner_of;
+use crate::shares::{owner_of, steps_size};
 
 /// What may wait for the writer. Further records are dropped.
 const QUEUE_LIMIT_BYTES: usize = 32 << 20;
@@ -95,6 +96,10 @@ impl Batch {
         &mut all[at]
     }
 
+    fn add_steps(&mut self, steps: &MessageSteps) {
+        self.block(RECORD_BYTES + steps_size(steps)).messages.push(steps.clone());
+    }
+
     pub(crate) fn add_fact(&mut self, group: GroupId, fact: &Fact) {
         match fact {
             Fact::Stored { at_ms, origin, events } => {
@@ -116,7 +121,8 @@ impl Batch {
                     ..Arrivals::default()
                 });
             }
-            Fact::Moved { .. } => {}
+            Fact::Messages(steps) => self.add_steps(steps),
+            Fact::Enqueued { .. } => {}
             Fact::Attempted(attempts) => {
                 for attempt in attempts {
                     self.progress(group, RECORD_BYTES + attempt.message.len()).attempts.push(attempt.clone());
@@ -199,6 +205,10 @@ pub(crate) fn is_below_level(view: &View) -> bool {
     view.cluster.as_ref().is_some_and(|cluster| !cluster.has(Feature::History))
 }
 
+fn follows_messages(view: &View) -> bool {
+    view.cluster.as_ref().is_none_or(|cluster| cluster.has(Feature::HandlerErrors))
+}
+
 impl Recorder {
     pub(crate) fn new(views: Arc<ViewStore>, clock: Arc<dyn Clock>, payloads_per_second: u64) -> Self {
         let queue = Queue { batch: Batch::default(), payload_rates: PayloadRates::new(payloads_per_second) };
@@ -258,7 +268,9 @@ impl Recorder {
             views.push(self.views.current());
         }
         let owner = |uid| Some((owner_of(view, Uid(uid))?, view.iam.account_count()));
-        facts.iter().for_each(|fact| self.add_fact(&mut queue, group, fact, &owner));
+        // Older nodes record no steps of messages, and some of the steps would mislead.
+        let is_wanted = |fact: &&Fact| !matches!(fact, Fact::Messages(_)) || follows_messages(view);
+        facts.iter().filter(is_wanted).for_each(|fact| self.add_fact(&mut queue, group, fact, &owner));
     }
 
     fn add_fact(&self, queue: &mut Queue, group: GroupId, fact: &Fact, owner: &impl Fn(u64) -> Option<(u64, usize)>) {
@@ -272,7 +284,8 @@ impl Recorder {
             }
             Fact::Attempted(attempts) => (attempts.first().map(|it| it.target), (attempts.len(), u64::MAX)),
             Fact::Ended(ended) => (Some(ended.target), (1, u64::MAX)),
-            Fact::Moved { .. } => return,
+            Fact::Messages(steps) => (Some(steps.queue), (steps.count(), steps.at_ms)),
+            Fact::Enqueued { .. } => return,
         };
         self.enqueue(queue, || uid.and_then(owner), |queue| queue.batch.add_fact(group, fact), || lost);
     }
@@ -283,6 +296,16 @@ impl Reader for Recorder {
         match step {
             Step::Committed(group, _, facts) if !facts.is_empty() && !is_below_level(view) => {
                 self.add_facts(view, group, facts);
+            }
+            // Every replica reports the other kinds as facts.
+            Step::Messages(steps) if steps.kind() == StepKind::Received && follows_messages(view) => {
+                let owner = || Some((owner_of(view, Uid(steps.queue))?, view.iam.account_count()));
+                self.enqueue(
+                    &mut self.queue.lock(),
+                    owner,
+                    |queue| queue.batch.add_steps(steps),
+                    || (steps.count(), steps.at_ms),
+                );
             }
             Step::Arrived(arrival) if !is_below_level(view) => {
                 let refusal = match arrival.result {

@@ -19,6 +19,7 @@ use prost::Message;
 
 use bascule_keyring::at_rest::{AtRestCipher, RowLocation};
 use bascule_model::shares::BytesByAccount;
+use bascule_statemachine::shard::message_steps::ID_BYTES;
 
 use crate::block::{Block, Gap, GapCause};
 use crate::encoded_block::EncodedBlock;
@@ -75,6 +76,8 @@ pub(crate) enum Key {
     Attempts(u32, u64),
     /// Ends of its deliveries.
     Ends(u32, u64),
+    /// Steps of messages that can change the outcome of an event, in the queues of this account.
+    MessageOutcomes(u64),
 }
 
 impl Key {
@@ -82,6 +85,7 @@ impl Key {
     pub(crate) fn hashed(self) -> u32 {
         let (kind, value) = match self {
             Self::Bus(bus) => (0, bus),
+            Self::MessageOutcomes(account) => (u64::MAX, account),
             Self::Attempts(group, sequence) => (2 * u64::from(group) + 1, sequence / RUN_SEQUENCES),
             Self::Ends(group, sequence) => (2 * u64::from(group) + 2, sequence / RUN_SEQUENCES),
         };
@@ -104,7 +108,7 @@ fn id_entry(id: &[u8], page: u8) -> u64 {
 
 /// What a block adds to the index, on whichever page it is written.
 pub(crate) struct BlockIndex {
-    /// The entries of its event ids, for page 0.
+    /// The entries of the ids of its events and messages, for page 0.
     ids: Vec<u64>,
     /// The hashes of its [`Key`]s.
     keys: Vec<u32>,
@@ -135,6 +139,11 @@ impl BlockIndex {
             for run in of.ends.chunk_by(|a, b| same_run(a.sequence, b.sequence)) {
                 keys.push(Key::Ends(of.group, run[0].sequence).hashed());
             }
+        }
+        for steps in &block.messages {
+            ids.extend(steps.ids.chunks(ID_BYTES).map(|id| id_entry(id, 0)));
+            let owner = block.owners.get(&steps.queue).filter(|_| steps.changes_outcome());
+            keys.extend(owner.map(|account| Key::MessageOutcomes(*account).hashed()));
         }
         let (estimated_size, account_sizes) = (block.estimated_size(), block.account_sizes());
         Self { ids, keys, oldest_ms, newest_ms, estimated_size, account_sizes }

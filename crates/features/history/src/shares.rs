@@ -5,13 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use bascule_model::shares::{BytesByAccount, take_room};
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::Attempt;
+use bascule_statemachine::shard::message_steps::MessageSteps;
 use bascule_view::View;
 
 use crate::block::{Block, Ended, KeptEvent};
 
-/// Returns the account of a bus, or of a target's bus.
+/// Returns the account of a bus, of a target's bus, or of a queue.
 pub(crate) fn owner_of(view: &View, uid: Uid) -> Option<u64> {
-    Some(view.bus_by_uid(view.lane(uid).map_or(uid, |lane| lane.bus))?.account.number())
+    let of_bus = view.bus_by_uid(view.lane(uid).map_or(uid, |lane| lane.bus)).map(|bus| bus.account);
+    of_bus.or_else(|| Some(view.queue_by_uid(uid)?.account)).map(|account| account.number())
 }
 
 // These are only estimates. They divide a block's real size among its records.
@@ -32,8 +34,12 @@ const fn ids_size(ids: &[u8]) -> usize {
     if ids.is_empty() { 0 } else { 150 + ids.len() }
 }
 
+pub(crate) const fn steps_size(steps: &MessageSteps) -> usize {
+    30 + steps.ids.len() + steps.receive_counts.len() + steps.consumer.len() + steps.error.len()
+}
+
 impl Block {
-    /// Returns the bus or target, and the estimated size, of each record.
+    /// Returns the bus, target or queue, and the estimated size, of each record.
     fn sizes(&self) -> impl Iterator<Item = (u64, usize)> {
         let arrivals = self.arrivals.iter().flat_map(|with| {
             with.events
@@ -45,7 +51,8 @@ impl Block {
             let attempts = of.attempts.iter().map(|attempt| (attempt.target, attempt_size(attempt)));
             attempts.chain(of.ends.iter().map(|ended| (ended.end.target, end_size(ended))))
         });
-        arrivals.chain(progress).filter(|(_, size)| *size > 0)
+        let messages = self.messages.iter().map(|steps| (steps.queue, steps_size(steps)));
+        arrivals.chain(progress).chain(messages).filter(|(_, size)| *size > 0)
     }
 
     pub(crate) fn estimated_size(&self) -> u64 {
@@ -84,6 +91,7 @@ impl Block {
             of.attempts.retain(|attempt| keeps(attempt.target, attempt_size(attempt), attempt.started_ms));
             !of.ends.is_empty() || !of.attempts.is_empty()
         });
+        self.messages.retain(|steps| keeps(steps.queue, steps_size(steps), steps.at_ms));
         self.arrivals.retain_mut(|with| {
             with.events.retain(|kept| keeps(kept.event.bus, event_size(kept), with.received_ms));
             if !keeps(with.bus, ids_size(&with.bare_ids), with.received_ms) {

@@ -14,7 +14,8 @@ requires_permission! {
     |request, scope, access|
     SendMessage | GetQueueArn | ListQueueTags | DeleteQueue | PurgeQueue | DescribeQueue | PutQueuePolicy
     | DeleteQueuePolicy | ReceiveMessage | DeleteMessage | ChangeMessageVisibility | AddQueuePermission
-    | RemoveQueuePermission | ListDeadLetterSourceQueues | CancelMessageMoveTask | ListMessageMoveTasks:
+    | RemoveQueuePermission | ListDeadLetterSourceQueues | CancelMessageMoveTask | ListMessageMoveTasks
+    | FailMessage | PeekMessages | DescribeQueueStatus:
         scope.queue(&request.queue_name);
     ListQueues: scope.everything();
     Subscribe: match &request.action {

@@ -5,19 +5,23 @@
 //! Never: reports a count that lacks a shard group.
 
 mod counts;
+mod fail;
 mod fifo;
 mod group_turns;
 mod key_failures;
 mod long_polls;
 mod move_tasks;
+mod peek;
 mod purge;
 mod queue_settings;
 mod queue_tags;
+mod readable;
 mod receipts;
 mod receive;
 mod send_message;
 mod settlements;
 mod statements;
+mod status;
 mod subscribe;
 mod watches;
 
@@ -53,13 +57,18 @@ use bascule_statemachine::level::Feature;
 use bascule_view::View;
 
 use crate::Handlers;
+use crate::consumers::Consumers;
 
-/// The consumers that wait for messages.
+pub(crate) use status::serve_other_nodes;
+
+/// What this node knows about the consumers that call it.
 #[derive(Default)]
 pub(crate) struct Waiting {
+    consumers: Arc<Consumers>,
     group_turns: group_turns::GroupTurns,
     key_failures: key_failures::KeyFailures,
     long_polls: long_polls::LongPolls,
+    questions: status::Questions,
     watches: watches::Watches,
 }
 
@@ -299,19 +308,24 @@ impl Handlers {
         &self,
         validated: Validated<(Page, ListQueuesRequest)>,
     ) -> Result<ListQueuesResponse, Refusal> {
-        let (permit, (page, ListQueuesRequest { name_prefix: prefix, allow_stale, include_counts, .. })) =
-            validated.into_parts();
+        let (
+            permit,
+            (page, ListQueuesRequest { name_prefix: prefix, allow_stale, include_counts, include_status, .. }),
+        ) = validated.into_parts();
         let view = self.services.view(allow_stale).await?;
         let rows = view.queues(permit.account()).filter_map(|queue| {
             let name = queue.settings.name.as_str();
             name.starts_with(&prefix).then_some((name, queue))
         });
         let (rows, next_page_token) = page.take(&self.services.handles, rows)?;
-        let counts = if include_counts { self.count_listed(&permit, &rows).await } else { Vec::new() };
+        let counts =
+            if include_counts || include_status { self.count_listed(&permit, &rows).await } else { Vec::new() };
+        let statuses =
+            if include_status { self.listed_statuses(&permit, &view, &rows, &counts).await } else { Vec::new() };
         let shown = |queue| Ok(Queue { policy: String::new(), ..to_api(&view, queue)? });
         let queues =
             rows.into_iter().map(|queue: &Arc<bascule_view::Queue>| shown(queue)).collect::<Result<_, Refusal>>()?;
-        Ok(ListQueuesResponse { queues, counts, next_page_token })
+        Ok(ListQueuesResponse { queues, counts, statuses, next_page_token })
     }
 }
 

@@ -5,14 +5,16 @@
 //! Never: accepting a receipt handle that this cluster has not signed.
 
 mod access;
+mod consumers;
 mod handlers;
 mod limits;
+mod problems;
 pub mod worker;
 
 bascule_handlers::feature! {
-    state: std::sync::Arc<handlers::Waiting>;
+    state: std::sync::Arc<handlers::Waiting> => handlers::serve_other_nodes;
     CreateQueue DeleteQueue PurgeQueue DescribeQueue UpdateQueue PutQueuePolicy DeleteQueuePolicy SendMessage
     GetQueueArn TagQueue UntagQueue ListQueueTags AddQueuePermission RemoveQueuePermission ListDeadLetterSourceQueues
     StartMessageMoveTask CancelMessageMoveTask ListMessageMoveTasks ReceiveMessage Subscribe DeleteMessage
-    ChangeMessageVisibility ListQueues
+    ChangeMessageVisibility FailMessage PeekMessages DescribeQueueStatus ListQueues
 }

@@ -7,6 +7,6 @@ use crate::Handlers;
 
 requires_permission! {
     |request, scope, access|
-    ListMetrics: scope.everything();
+    ListMetrics | GetMetricTotals: scope.everything();
     GetMetricData: metrics::subject(&request.event_bus_name, &request.rule, &request.queue_name, scope);
 }

@@ -1,5 +1,7 @@
 //! Lists the names of metrics, and returns those of an account, bus, rule or queue.
 
+mod totals;
+
 use bascule_api::status::Refusal;
 use bascule_api::time;
 use bascule_api::v1::{
@@ -31,13 +33,14 @@ fn check_list(permit: &Authorized, request: ListMetricsRequest) -> Result<(Page,
     Ok((page, request.name_prefix.to_ascii_lowercase()))
 }
 
-fn describe(definition: &Definition) -> MetricDescription {
+fn describe(metric: Metric) -> MetricDescription {
+    let definition = metric.definition();
     let levels = Level::ALL.into_iter().filter(|level| definition.exists_for(*level));
     MetricDescription {
         metric_name: definition.name.to_owned(),
         unit: definition.kind.unit().to_owned(),
         levels: levels.map(|level| level.word().to_owned()).collect(),
-        statistics: definition.kind.statistics().iter().map(|statistic| i32::from(*statistic)).collect(),
+        statistics: metric.statistics().iter().map(|statistic| i32::from(*statistic)).collect(),
         description: definition.description.to_owned(),
     }
 }
@@ -98,10 +101,9 @@ fn check_get(permit: &Authorized, request: GetMetricDataRequest, now: Millis) ->
     };
     let mut names = request.metric_names;
     if names.is_empty() {
-        let has_statistic =
-            |it: &Definition| statistic == Statistic::Unspecified || it.kind.statistics().contains(&statistic);
-        let all = Metric::ALL.iter().map(|metric| metric.definition());
-        names.extend(all.filter(|it| it.exists_for(query.level()) && has_statistic(it)).map(|it| it.name.to_owned()));
+        let has_statistic = |it: &&Metric| statistic == Statistic::Unspecified || it.statistics().contains(&statistic);
+        let all = Metric::ALL.iter().filter(has_statistic).map(|metric| metric.definition());
+        names.extend(all.filter(|it| it.exists_for(query.level())).map(|it| it.name.to_owned()));
     }
     let checked = names.into_iter().map(|metric| check_query(&MetricQuery { metric, ..query.clone() }));
     let metrics = checked.collect::<Result<_, _>>().map_err(errors::fault)?;
@@ -111,10 +113,10 @@ fn check_get(permit: &Authorized, request: GetMetricDataRequest, now: Millis) ->
 impl Handlers {
     async fn list_metrics(&self, validated: Validated<(Page, String)>) -> Result<ListMetricsResponse, Refusal> {
         let (_, (page, prefix)) = validated.into_parts();
-        let mut all: Vec<&Definition> = Metric::ALL.iter().map(|metric| metric.definition()).collect();
-        all.retain(|it| it.name.to_ascii_lowercase().starts_with(&prefix));
-        all.sort_by_key(|it| it.name);
-        let items = all.into_iter().map(|it| (it.name, describe(it)));
+        let mut all = Metric::ALL.to_vec();
+        all.retain(|it| it.definition().name.to_ascii_lowercase().starts_with(&prefix));
+        all.sort_by_key(|it| it.definition().name);
+        let items = all.into_iter().map(|it| (it.definition().name, describe(it)));
         let (metrics, next_page_token) = page.take(&self.services.handles, items)?;
         Ok(ListMetricsResponse { metrics, next_page_token })
     }

@@ -13,5 +13,5 @@ pub mod process_metrics;
 pub mod spans;
 
 bascule_handlers::feature! {
-    ListMetrics GetMetricData
+    ListMetrics GetMetricData GetMetricTotals
 }

@@ -7,6 +7,7 @@
 mod counting;
 mod export;
 mod limits;
+mod percentiles;
 mod query;
 mod queues;
 mod rows;
@@ -15,6 +16,7 @@ mod store;
 #[cfg(test)]
 mod tests;
 mod tiers;
+mod totals;
 
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
@@ -25,8 +27,10 @@ use prost::Message;
 use tokio::sync::oneshot;
 
 use bascule_ingress::audit::caller_account;
-use bascule_ingress::ports::metrics::{MetricData, MetricQuery, MetricSource, PutCall};
+use bascule_ingress::ports::metrics::{Metric, MetricData, MetricQuery, MetricSource, PERIOD_STEP_S, PutCall, Totals};
 use bascule_model::ambient::{Clock, PortFuture, Spawn, TaskKind};
+use bascule_model::name::AccountId;
+use bascule_model::uid::NodeId;
 use bascule_ports::backlogs::{Backlogs, GroupBacklog};
 use bascule_ports::node_queries::{NodeQueries, TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_routing::steps::{Reader, Step};
@@ -37,6 +41,7 @@ use bascule_view::store::ViewStore;
 use limits::{SAMPLE_INTERVAL_MS, SAVE_INTERVAL_MS};
 use query::{Plan, Question};
 use store::Store;
+use totals::TotalsQuestion;
 
 pub use export::register;
 
@@ -132,12 +137,26 @@ impl Metrics {
 
     async fn answer(self: Arc<Self>, body: Bytes) -> Result<Bytes, String> {
         let question = Question::decode(body).map_err(|error| error.to_string())?;
-        let keys = question.keys();
-        let tiers = self.current(&self.views.current()).snapshot(&|key| keys.contains(&key));
+        let (keys, view) = (question.keys(), self.views.current());
+        let tiers = self.current(&view).snapshot(&|key| question.totals.is_some() || keys.contains(&key));
         let (done, answered) = oneshot::channel();
-        let work = move || drop(done.send(Bytes::from(question.answer(&tiers).encode_to_vec())));
+        let work = move || {
+            let answer = match &question.totals {
+                Some(totals) => totals.answer(&tiers[0], &view).encode_to_vec(),
+                None => question.answer(&tiers).encode_to_vec(),
+            };
+            drop(done.send(Bytes::from(answer)));
+        };
         self.spawn.block(TaskKind::Call, Box::new(work));
         answered.await.map_err(|_| "it is stopping".to_owned())
+    }
+
+    async fn ask(&self, question: Question) -> Vec<(NodeId, Result<Bytes, String>)> {
+        let _slot = self.questions.acquire(caller_account()).await;
+        match self.nodes.get().and_then(Weak::upgrade) {
+            Some(nodes) => nodes.ask_all(Topic::Metrics, question.encode_to_vec().into()).await,
+            None => Vec::new(),
+        }
     }
 }
 
@@ -166,13 +185,19 @@ impl Reader for Metrics {
 impl MetricSource for Metrics {
     fn read<'a>(&'a self, queries: &'a [MetricQuery]) -> PortFuture<'a, Vec<MetricData>> {
         Box::pin(async move {
-            let _slot = self.questions.acquire(caller_account()).await;
             let plan = Plan::of(&self.views.current(), queries);
-            let answers = match self.nodes.get().and_then(Weak::upgrade) {
-                Some(nodes) => nodes.ask_all(Topic::Metrics, plan.question().encode_to_vec().into()).await,
-                None => Vec::new(),
-            };
+            let answers = self.ask(plan.question()).await;
             plan.merge(answers)
+        })
+    }
+
+    fn totals<'a>(&'a self, account: AccountId, metrics: &'a [Metric], window_s: u32) -> PortFuture<'a, Totals> {
+        Box::pin(async move {
+            let (now_ms, step_s) = (self.clock.wall().0, u64::from(PERIOD_STEP_S));
+            let from_s = (now_ms / 1_000).saturating_sub(window_s.into()) / step_s * step_s;
+            let metrics = metrics.iter().map(|metric| *metric as u32).collect();
+            let question = TotalsQuestion { account: account.number(), metrics, from_s, now_s: now_ms / 1_000 };
+            totals::merge(self.ask(Question::for_totals(question)).await, now_ms - from_s * 1_000)
         })
     }
 

@@ -51,6 +51,11 @@ pub fn caller_account() -> Option<AccountId> {
     CURRENT.try_with(|call| call.state.lock().facts.caller_account()).ok().flatten()
 }
 
+/// Returns the name that the current call's client gives itself.
+pub(crate) fn user_agent() -> Option<Arc<str>> {
+    CURRENT.try_with(|call| Arc::clone(&call.user_agent)).ok()
+}
+
 /// Assigns the operation to the current call; see [`CallAudit::begin`].
 pub(crate) fn begin(operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
     Ok(required()?.begin(operation))
@@ -94,6 +99,8 @@ pub(super) struct State {
     data_event: bool,
     read_only: bool,
     finished: bool,
+    /// The console repeats a read that has a recent record of its own.
+    is_repeat: bool,
     /// The encoded record that all commands of a put share.
     pub(super) put_record: Option<Bytes>,
     /// A committed Raft entry holds a record that reports success.
@@ -147,6 +154,7 @@ impl CallAudit {
             source: if is_named_by_client { state.source } else { operations::source(operation.action()) },
             data_event: operations::is_data(operation.name()) || (state.data_event && read_only),
             read_only,
+            is_repeat: state.is_repeat && read_only && !operations::shows_events(operation),
             ..State::default()
         };
         if !state.name.is_empty() {
@@ -169,6 +177,11 @@ impl CallAudit {
             .iter()
             .any(|verb| name.starts_with(verb));
         state.facts.set_access_key(access_key_id);
+    }
+
+    /// Lets a successful read of settings or status be counted in a summary, without a record of its own.
+    pub(crate) fn mark_as_repeat(&self) {
+        self.state.lock().is_repeat = true;
     }
 
     pub(crate) fn has_operation(&self) -> bool {
@@ -199,7 +212,7 @@ impl CallAudit {
     /// Refuses the call if its record would take the room of other accounts, in the log's queue or on the disk.
     pub fn admit_account(&self, account: AccountId, request: Option<&dyn AnyMessage>) -> Result<(), Refusal> {
         let accounts = self.auditor.sharing_accounts();
-        if accounts.count < 2 {
+        if accounts.count < 2 || self.state.lock().is_repeat {
             return Ok(());
         }
         let log = self.log();
@@ -296,6 +309,7 @@ impl CallAudit {
         match response {
             Some(response) => state.facts.response = response,
             None if state.replicated => return,
+            None if state.is_repeat => return self.auditor.count(&self.record(&state)),
             None => {}
         }
         self.auditor.recorder.append(&self.record(&state));

@@ -41,8 +41,23 @@ pub fn is_data(name: &str) -> bool {
             | "ReceiveMessage"
             | "DeleteMessage"
             | "ChangeMessageVisibility"
+            | "FailMessage"
             | "Subscribe"
     )
+}
+
+/// Whether a read returns whole events, messages or audit records. Each such call gets a record.
+pub(super) fn shows_events(operation: Operation) -> bool {
+    let actions = [
+        "sqs:ReceiveMessage",
+        "bascule:GetEvent",
+        "bascule:TailEvents",
+        "bascule:ReadArchive",
+        "logs:GetLogEvents",
+        "logs:FilterLogEvents",
+        "cloudtrail:LookupEvents",
+    ];
+    actions.contains(&operation.action())
 }
 
 /// Whether the operation has an effect besides the commands that this node proposes, so that it must be recorded first.

@@ -92,7 +92,8 @@ pub async fn serve(options: ListenerOptions, stop: watch::Receiver<bool>) -> Res
     let (health, health_service) = health_reporter();
     set_health(&health, ServingStatus::Serving).await;
     let standard_services = Routes::new(health_service).add_service(reflection()?);
-    let routes = ApiRoutes::new(&crate::routes::Routes::new(&stack, &services), standard_services);
+    let handlers = crate::routes::Routes::shared(&stack, &services);
+    let routes = ApiRoutes::new(&handlers, standard_services);
     let server = Server::builder()
         .max_concurrent_streams(CONNECTION_LIMIT_STREAMS)
         .http2_max_header_list_size(HEADERS_LIMIT_BYTES)

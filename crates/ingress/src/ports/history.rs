@@ -29,6 +29,17 @@ pub struct ExplainQuery {
     pub texts: Option<TextPermit>,
     /// The account's other buses whose history the caller may read.
     pub other_buses: Vec<Arc<Bus>>,
+    /// Decides about the account's queue with this name.
+    pub queue_rights: Arc<dyn Fn(&str) -> QueueRights + Send + Sync>,
+}
+
+/// What the caller may learn about an event's message in a queue.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct QueueRights {
+    /// Who received it.
+    pub sees_consumers: bool,
+    /// The errors of its consumers, given [`ExplainQuery::texts`].
+    pub sees_errors: bool,
 }
 
 /// Selects the runs of one group among those of its account.
@@ -54,6 +65,8 @@ pub struct SearchQuery {
     pub filter: SearchFilter,
     /// Lets the answer have what errors quote of events.
     pub texts: Option<TextPermit>,
+    /// Whether the answer has the start of each event's detail.
+    pub shows_preview: bool,
     /// The most events to return.
     pub limit: usize,
     /// Where the previous page ended.

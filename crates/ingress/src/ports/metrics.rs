@@ -6,11 +6,13 @@
 
 mod names;
 
+use std::collections::BTreeMap;
+
 use bascule_model::ambient::PortFuture;
 use bascule_model::fault::Fault;
 use bascule_model::name::{AccountId, BusName, QueueName, RuleName};
 use bascule_model::time::Millis;
-use bascule_model::uid::NodeId;
+use bascule_model::uid::{NodeId, Uid};
 
 pub use bascule_api::v1::Statistic;
 pub use names::{Definition, Level, Metric, MetricKind};
@@ -76,6 +78,17 @@ pub struct MetricData {
     pub is_partial: bool,
 }
 
+/// Recent totals of all buses, rules and queues of an account.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Totals {
+    /// The sum of each count, and the latest sample of each backlog. Zeros are left out.
+    pub values: BTreeMap<(Level, Uid), BTreeMap<Metric, u64>>,
+    /// How long the counted time is.
+    pub span_ms: u64,
+    /// What the values lack, in sentences for the user.
+    pub notes: Vec<String>,
+}
+
 /// A PutEvents call that has ended.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct PutCall {
@@ -101,6 +114,9 @@ pub trait MetricSource: Send + Sync {
     /// refuses gets no points and a note.
     fn read<'a>(&'a self, queries: &'a [MetricQuery]) -> PortFuture<'a, Vec<MetricData>>;
 
+    /// Returns the totals of counts and backlogs since the start of the period that was `window_s` ago.
+    fn totals<'a>(&'a self, account: AccountId, metrics: &'a [Metric], window_s: u32) -> PortFuture<'a, Totals>;
+
     /// Counts a PutEvents call. Never blocks.
     fn count_put(&self, _call: &PutCall) {}
 }
@@ -112,7 +128,7 @@ pub trait MetricSource: Send + Sync {
 pub fn check_query(query: &MetricQuery) -> Result<(Metric, Statistic), Fault> {
     let unknown = || Fault::invalid("MetricName", "it must be a name from `bascule metric list`", &query.metric);
     let metric = Metric::parse(&query.metric).ok_or_else(unknown)?;
-    let Definition { name, kind, narrowest, .. } = *metric.definition();
+    let Definition { name, narrowest, .. } = *metric.definition();
     query.bus.as_deref().map(BusName::parse).transpose()?;
     query.rule.as_deref().map(RuleName::parse).transpose()?;
     if let Some(queue) = &query.queue {
@@ -126,9 +142,9 @@ pub fn check_query(query: &MetricQuery) -> Result<(Metric, Statistic), Fault> {
         return Err(Fault::invalid("MetricName", reason, name));
     }
     let has = |it: &Statistic| query.statistic == Statistic::Unspecified || *it == query.statistic;
-    let Some(statistic) = kind.statistics().iter().copied().find(has) else {
+    let Some(statistic) = metric.statistics().iter().copied().find(has) else {
         let word = |it: &Statistic| it.as_str_name().trim_start_matches("STATISTIC_");
-        let known: Vec<&str> = kind.statistics().iter().map(word).collect();
+        let known: Vec<&str> = metric.statistics().iter().map(word).collect();
         let reason = format!("for {name} it must be {}", known.join(" or "));
         return Err(Fault::invalid("Statistic", reason, word(&query.statistic)));
     };

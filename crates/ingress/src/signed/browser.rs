@@ -65,6 +65,9 @@ pub struct Browser<'a> {
     pub client: &'a ClientInfo,
     /// The name that it gives itself.
     pub user_agent: &'a str,
+    /// The session loads a page again whose calls were recorded a short while ago. Successful reads are then only
+    /// counted in the audit log. **Never take this from the request.**
+    pub is_repeat: bool,
 }
 
 impl SignedApi {
@@ -79,6 +82,9 @@ impl SignedApi {
         request: Q,
     ) -> Result<Q::Response, Refusal> {
         let (audit, incoming) = self.start_call(browser, login);
+        if browser.is_repeat {
+            audit.mark_as_repeat();
+        }
         audit.scope(self.routes.call(incoming.carrying(request))).await
     }
 

@@ -42,6 +42,7 @@ pub struct Authorized {
     permits: Permits,
     /// The denial, if any, for each batch entry. Empty for all-or-nothing requests.
     entries: Vec<Option<Refusal>>,
+    user_agent: Option<Arc<str>>,
 }
 
 impl Authorized {
@@ -68,6 +69,7 @@ impl Authorized {
             authenticated,
             accesses,
             entries,
+            user_agent: audit::user_agent(),
         })
     }
 
@@ -182,12 +184,26 @@ impl Authorized {
         })
     }
 
-    /// Whether the caller may describe this queue of its account. Nothing is recorded.
-    pub fn may_count_messages(&self, queue: &str) -> bool {
+    /// Whether the caller has a permission that the request itself does not need. Nothing is recorded.
+    pub fn may(&self, access: &dyn Fn(&RequestScope) -> Access) -> bool {
         self.authority.snapshot(&self.authenticated).is_ok_and(|snapshot| {
-            let access = Access::to_count_messages(queue, &snapshot.request_scope());
-            matches!(snapshot.decide(&access, bascule_authz::authorize), Ok(Ok(())))
+            matches!(snapshot.decide(&access(&snapshot.request_scope()), bascule_authz::authorize), Ok(Ok(())))
         })
+    }
+
+    /// Whether the caller may call `operation` on this queue of its account. Nothing is recorded.
+    pub fn may_on_queue(&self, operation: Operation, queue: &str) -> bool {
+        self.may(&|scope| Access::of(operation, scope.queue(queue)))
+    }
+
+    /// Whether the caller may also call `operation` on the request's resource. Nothing is recorded.
+    pub fn may_also(&self, operation: Operation) -> bool {
+        self.may(&|_| Access::of(operation, self.opened_on().clone()))
+    }
+
+    /// The client's IP address, and the unverified name that it gives itself.
+    pub fn client(&self) -> (Option<std::net::IpAddr>, &str) {
+        (self.authenticated.call().client().address(), self.user_agent.as_deref().unwrap_or_default())
     }
 
     /// Decides whether the caller may send dead letters to `lane`, and returns the denial if not.

@@ -37,6 +37,7 @@ use std::time::Duration;
 
 use opentelemetry::KeyValue;
 use opentelemetry::metrics::{Counter, Histogram, Meter, UpDownCounter};
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use bascule_api::reasons::Reason;
@@ -55,6 +56,7 @@ use bascule_view::store::ViewStore;
 use crate::audit::Auditor;
 use crate::limits::SIMULATIONS_LIMIT_COUNT;
 use crate::ports::metrics::MetricSource;
+use crate::routes::Routes;
 use crate::stack::account_slots::AccountSlots;
 use crate::stack::admission::Admission;
 use crate::stack::authorization::RequestAuthorizer;
@@ -113,6 +115,8 @@ pub struct Stack {
     streams: UpDownCounter<i64>,
     metrics: OnceLock<Arc<dyn MetricSource>>,
     publisher: OnceLock<Weak<EventPublisher>>,
+    /// Weak, because the handlers own the stack.
+    pub(crate) routes: Mutex<Weak<Routes>>,
 }
 
 impl Stack {
@@ -171,6 +175,7 @@ impl Stack {
             streams,
             metrics: OnceLock::new(),
             publisher: OnceLock::new(),
+            routes: Mutex::default(),
         }
     }
 

@@ -68,6 +68,7 @@ fn new_names(operation: Operation) -> Option<&'static [Field]> {
         | Operation::PutLogEvents
         | Operation::SendMessage
         | Operation::ReceiveMessage
+        | Operation::FailMessage
         | Operation::ChangeMessageVisibility => None,
         Operation::AssumeRole => Some(SESSION_NAMES),
         Operation::UpdateOrganizationalUnit => Some(NAMES),

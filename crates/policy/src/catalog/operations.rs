@@ -175,6 +175,9 @@ operations! {
     Subscribe "sqs:ReceiveMessage" changes [QUEUE];
     DeleteMessage "sqs:DeleteMessage" changes [QUEUE];
     ChangeMessageVisibility "sqs:ChangeMessageVisibility" changes [QUEUE];
+    FailMessage "sqs:ChangeMessageVisibility" changes [QUEUE];
+    PeekMessages "sqs:ReceiveMessage" reads [QUEUE];
+    DescribeQueueStatus "bascule:DescribeQueueStatus" reads [QUEUE];
     ListQueues "sqs:ListQueues" reads [];
     CreateEncryptionKey "kms:CreateKey" changes [ENCRYPTION_KEY];
     DescribeEncryptionKey "kms:DescribeKey" reads [ENCRYPTION_KEY];
@@ -218,6 +221,7 @@ operations! {
     UnblockKey "bascule:UnblockKey" changes [RULE];
     ListMetrics "bascule:ListMetrics" reads [];
     GetMetricData "bascule:GetMetricData" reads [BUS, RULE, QUEUE];
+    GetMetricTotals "bascule:GetMetricData" reads [BUS, RULE, QUEUE];
     CreateValidator "bascule:CreateValidator" changes [VALIDATOR];
     DescribeValidator "bascule:DescribeValidator" reads [VALIDATOR];
     UpdateValidator "bascule:UpdateValidator" changes [VALIDATOR, BUS];

@@ -11,6 +11,7 @@ use bascule_model::uid::{GroupId, Uid};
 use bascule_ports::shard_observer::{AppliedEntries, ShardObserver};
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, Event, OriginKind};
 use bascule_statemachine::shard::facts::Fact;
+use bascule_statemachine::shard::message_steps::StepKind;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
 
@@ -66,18 +67,26 @@ impl ShardObserver for CommitReporter {
         }
         let view = self.view_store.current();
         self.steps.observe(&view, Step::Committed(group, index, &facts));
+        // Every replica applies the entry, so only the leader reports the rest.
+        if !self.led.lock().contains(&group) {
+            return;
+        }
         for fact in &facts {
-            // Every replica applies the entry, so only the leader reports these.
-            if let Fact::Moved { from, to } = fact
-                && self.led.lock().contains(&group)
-            {
-                self.steps.entrances.add_moved(&view, Uid(*from), Uid(*to));
-            }
-            if let Fact::Stored { at_ms, origin, events } = fact
-                && matches!(origin.kind(), OriginKind::Replay | OriginKind::Redrive)
-                && self.led.lock().contains(&group)
-            {
-                events.iter().for_each(|stored| self.report_direct_targets(&view, &stored.event, Millis(*at_ms)));
+            match fact {
+                Fact::Messages(steps) => {
+                    if steps.kind() == StepKind::DeadLettered {
+                        let (from, to) = (Uid(steps.queue), Uid(steps.to_queue));
+                        (0..steps.count()).for_each(|_| self.steps.entrances.add_moved(&view, from, to));
+                    }
+                    self.steps.observe(&view, Step::Messages(steps));
+                }
+                Fact::Enqueued { queue, count } => self.steps.observe(&view, Step::Enqueued(Uid(*queue), *count)),
+                Fact::Stored { at_ms, origin, events }
+                    if matches!(origin.kind(), OriginKind::Replay | OriginKind::Redrive) =>
+                {
+                    events.iter().for_each(|stored| self.report_direct_targets(&view, &stored.event, Millis(*at_ms)));
+                }
+                Fact::Stored { .. } | Fact::Attempted(_) | Fact::Ended(_) => {}
             }
         }
     }

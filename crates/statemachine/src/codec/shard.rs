@@ -34,7 +34,7 @@ pub use order::{
     ChainRow, EventName, FifoMessage, FifoReceive, KeyHead, KeyHeads, OrderStamp, SEQUENCE_COUNTER, UnblockKey,
     public_sequence,
 };
-pub use receive::{Receipt, Receive, Redrive, Settle, Settlement};
+pub use receive::{Fail, Receipt, Receive, Redrive, Settle, Settlement};
 pub use removal::{Expire, Item, Tombstone, TombstoneRow};
 pub use send::{NewMessage, Redeliver, SendMessages};
 pub use size::{CountUsage, Measure, SizeRow, UsageCursor};
@@ -77,7 +77,7 @@ pub struct Command {
     /// The command. Missing if a newer build wrote an unknown kind, which is an error.
     #[prost(
         oneof = "Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52, 53, 54, 55, 56"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 20, 21, 22, 23, 24, 30, 31, 32, 40, 50, 51, 52, 53, 54, 55, 56, 57"
     )]
     pub kind: Option<Kind>,
 }
@@ -109,6 +109,9 @@ pub enum Kind {
     /// Deletes messages, or changes when they become visible, by receipt.
     #[prost(message, tag = "8")]
     Settle(Settle),
+    /// Records that a consumer could not process a message. Since feature level 4.
+    #[prost(message, tag = "57")]
+    Fail(Fail),
     /// Marks a bus or queue as deleted. Match stamps may still refer to it.
     #[prost(message, tag = "9")]
     Tombstone(Tombstone),
@@ -526,6 +529,9 @@ pub struct MessageRow {
     /// Set in a FIFO queue. Since feature level 3.
     #[prost(message, optional, boxed, tag = "14")]
     pub fifo: Option<Box<FifoMessage>>,
+    /// The [`Fail::error`] of its last failure. Since feature level 4.
+    #[prost(string, tag = "15")]
+    pub last_error: String,
 }
 
 /// Row of `DeadLetters`.

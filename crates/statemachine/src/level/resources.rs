@@ -381,6 +381,7 @@ pub const ALARM: ResourceLevels = ResourceLevels {
             ],
         ),
         (Feature::QueueAlarms, &["queue_name"]),
+        (Feature::HandlerErrors, &["statistic=STATISTIC_P50", "statistic=STATISTIC_P99"]),
     ],
 };
 

@@ -17,6 +17,7 @@ levels! {
         AppendLog: LogGroups, CountUsage: AccountQuotas,
         AppendTransfer: Regions, Attempts: History,
         CloseAttempt: Ordering, ExpireTokens: Ordering, UnblockKey: Ordering, MoveSlots: Growth,
+        Fail: HandlerErrors,
     };
     struct Stamp: Base {
         control_index, rules, direct, hops, archives: Archives, violation: EventValidation,
@@ -52,7 +53,7 @@ levels! {
     struct MessageRow: Base {
         event_id, delivery_id, bus, stamp_hash, frame, enqueued_ms, due_ms, received, attributes, kind,
         first_received_ms, received_before: QueueAttributes, body: SharedBodies,
-        fifo: Ordering,
+        fifo: Ordering, last_error: HandlerErrors,
     };
     struct DeadLetterRow: Base { message, target };
     struct Receive: Base {
@@ -62,6 +63,7 @@ levels! {
     struct Receipt: Base { queue, sequence, target, received };
     struct Settlement: Base { receipt, visible_in_ms, unseen, accepts_older: OlderReceipts };
     struct Settle: Base { settlements };
+    struct Fail: HandlerErrors { receipt, error, visible_in_ms, redrive, gives_up };
     struct OutcomeRow: Base { terminal as FinalStatus, reason, at_ms };
     struct MetaRow: Base {
         next_sequence, watermark, time_ms, lanes, outcomes, tokens, transfer_rows: Regions, run_floor: ScheduleRuns,

@@ -13,7 +13,9 @@ use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, GroupId, Sequence, Uid};
 
 pub use crate::codec::query::{BlockedKeysQuery, LastAttempts};
-use crate::codec::shard::{CountRow, DeadLetterRow, DetachReason, KeyHead, KeyHeads, Receive, RefRow, Settlement};
+use crate::codec::shard::{
+    CountRow, DeadLetterRow, DetachReason, Fail, KeyHead, KeyHeads, Receive, RefRow, Settlement,
+};
 use crate::ports::propose::ProposeError;
 use crate::ports::tables::TableError;
 use crate::shard;
@@ -194,6 +196,12 @@ pub trait LeaderQueries: Send + Sync {
         group: GroupId,
         settlements: Vec<Settlement>,
     ) -> PortFuture<'_, Result<Vec<SettleResult>, LeaderQueryError>>;
+
+    /// Records a consumer's failure. The result is `Deleted` if the message has moved to the dead-letter queue.
+    fn fail(&self, group: GroupId, fail: Fail) -> PortFuture<'_, Result<SettleResult, LeaderQueryError>>;
+
+    /// Returns the sequence and target of up to `limit_rows` hidden messages, for each group that this node leads.
+    fn hidden_here(&self, queue: Uid, limit_rows: usize) -> Vec<(GroupId, Sequence, Uid)>;
 
     /// Deletes one chunk of a queue's messages in a group. Returns the count, and a mark to continue from if more may
     /// remain. Events appended after the first call are kept.

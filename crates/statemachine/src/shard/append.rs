@@ -9,6 +9,7 @@ use crate::codec::shard::{Append, BodyRef, DeadLetterRow, DirectTarget, Event, F
 use crate::key::Key;
 use crate::shard::apply_context::{ShardApplyContext, is_tracked_apart};
 use crate::shard::facts::StoredFact;
+use crate::shard::message_steps::{MessageSteps, StepKind};
 use crate::shard::reply::{Effect, Reply};
 use crate::shard::usage::{self, Stored};
 use crate::shard::{Error, archive, bodies, event_rows, messages, quarantine, queue, references, rows, size};
@@ -129,7 +130,7 @@ pub(super) fn redeliver(ctx: &mut ShardApplyContext<'_, '_>, redeliver: &Redeliv
             None => return Ok(Reply::Appended(Vec::new())),
             Some(message) if message.row.due_ms > ctx.meta.time_ms => return Ok(Reply::Appended(vec![Sequence(0)])),
             Some(_) if redeliver.is_check => return Ok(Reply::Noted),
-            Some(message) => queue::remove(ctx, &message)?,
+            Some(message) => queue::remove(ctx, &message, MessageSteps::of(StepKind::Deleted, queue))?,
         }
     } else if redeliver.is_check {
         let exists = ctx.contains(&rows::dead_letter(event.bus, sequence, target))?;

@@ -6,6 +6,7 @@
 
 use crate::codec::shard::{DeadLetterRow, Expire, Item};
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::message_steps::{MessageSteps, StepKind};
 use crate::shard::reply::Reply;
 use crate::shard::{Error, append, messages, queue, rows};
 
@@ -24,8 +25,12 @@ fn is_old(ctx: &ShardApplyContext<'_, '_>, expire: &Expire, enqueued_ms: u64) ->
 }
 
 fn message(ctx: &mut ShardApplyContext<'_, '_>, expire: &Expire, item: Item) -> Result<bool, Error> {
+    // No queue has a retention period of zero.
+    let step = MessageSteps::of(if expire.kept_ms == 0 { StepKind::Purged } else { StepKind::Expired }, expire.uid);
     match messages::get(ctx, (expire.uid, item.sequence, item.target))? {
-        Some(message) if is_old(ctx, expire, message.row.enqueued_ms) => queue::remove(ctx, &message).map(|()| true),
+        Some(message) if is_old(ctx, expire, message.row.enqueued_ms) => {
+            queue::remove(ctx, &message, step).map(|()| true)
+        }
         _ => Ok(false),
     }
 }

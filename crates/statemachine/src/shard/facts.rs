@@ -1,6 +1,10 @@
 //! What an entry did to events, as apply reports it on every replica. The history of events is made from this.
 
+use std::collections::BTreeMap;
+
 use crate::codec::shard::{Attempt, Attribute, Event, FinalStatus, Kind, Origin, OriginKind, OutcomeRow};
+use crate::shard::message_steps::{MessageSteps, StepKind};
+use crate::shard::messages::Message;
 
 /// One thing that an entry did.
 #[derive(Debug, Clone, PartialEq)]
@@ -18,12 +22,14 @@ pub enum Fact {
     Attempted(Vec<Attempt>),
     /// A delivery ended, also one to a direct target. This happens once per delivery.
     Ended(EndedFact),
-    /// A redrive policy moved a message.
-    Moved {
-        /// The uid of its queue.
-        from: u64,
-        /// The uid of the dead-letter queue.
-        to: u64,
+    /// Something happened to messages in a queue.
+    Messages(Box<MessageSteps>),
+    /// A queue got messages.
+    Enqueued {
+        /// The queue's uid.
+        queue: u64,
+        /// How many.
+        count: u64,
     },
 }
 
@@ -74,6 +80,8 @@ pub(super) struct Facts {
     stored_at: Option<usize>,
     /// How many events the current command is expected to store.
     expected_events: usize,
+    /// The new messages of each queue.
+    enqueued: BTreeMap<u64, u64>,
 }
 
 impl Facts {
@@ -107,8 +115,22 @@ impl Facts {
         self.list.push(Fact::Ended(EndedFact { at_ms, sequence, target, status, reason, letter: None }));
     }
 
-    pub(super) fn moved(&mut self, from: u64, to: u64) {
-        self.list.push(Fact::Moved { from, to });
+    /// Adds a message to the last step if that is like `step`, and else to a new one.
+    pub(super) fn message(&mut self, at_ms: u64, message: &Message, step: MessageSteps) {
+        let is_counted = matches!(step.kind(), StepKind::ReturnedUnread | StepKind::Failed | StepKind::DeadLettered);
+        if !matches!(self.list.last(), Some(Fact::Messages(last)) if last.continues_with(&step)) {
+            self.list.push(Fact::Messages(Box::new(MessageSteps { at_ms, ..step })));
+        }
+        if let Some(Fact::Messages(steps)) = self.list.last_mut() {
+            steps.ids.extend_from_slice(&message.id().0);
+            steps
+                .receive_counts
+                .extend(is_counted.then(|| message.row.received.saturating_add(message.row.received_before)));
+        }
+    }
+
+    pub(super) fn enqueued(&mut self, queue: u64) {
+        *self.enqueued.entry(queue).or_default() += 1;
     }
 
     /// Adds a dead letter to the delivery that has just ended.
@@ -118,7 +140,8 @@ impl Facts {
         }
     }
 
-    pub(super) fn into_list(self) -> Vec<Fact> {
+    pub(super) fn into_list(mut self) -> Vec<Fact> {
+        self.list.extend(self.enqueued.into_iter().map(|(queue, count)| Fact::Enqueued { queue, count }));
         self.list
     }
 }
@@ -138,7 +161,8 @@ mod tests {
                 format!("{} stored {:?}", origin.name, events.iter().map(|it| it.sequence).collect::<Vec<_>>())
             }
             Fact::Attempted(attempts) => format!("{} attempt", attempts.len()),
-            Fact::Moved { from, to } => format!("moved from {from} to {to}"),
+            Fact::Messages(steps) => format!("{steps:?}"),
+            Fact::Enqueued { queue, count } => format!("{count} in queue {queue}"),
             Fact::Ended(end) => {
                 let queue = end.letter.as_ref().map(|letter| letter.queue);
                 format!("{} to {}: {:?} {queue:?}", end.sequence, end.target, end.status)
@@ -172,6 +196,8 @@ mod tests {
             "1 attempt",
             "1 to 12: Delivered None",
             "2 to 12: DeadLettered Some(6)",
+            "2 in queue 5",
+            "1 in queue 6",
         ];
         assert_eq!(facts.iter().map(summary).collect::<Vec<_>>(), expected);
     }

@@ -46,6 +46,12 @@ fn message(ctx: &mut ShardApplyContext<'_, '_>, queue: u64, sequence: u64) -> Re
     messages::get(ctx, (queue, sequence, queue))?.ok_or(INCONSISTENT)
 }
 
+/// Whether no earlier message of its group is in the queue. That holds for every message of a standard queue.
+pub(super) fn is_first(ctx: &ShardApplyContext<'_, '_>, message: &Message) -> Result<bool, Error> {
+    let (queue, sequence, _) = message.position;
+    Ok(chain_of(ctx, queue, &message.row)?.is_none_or(|(_, row)| row.head == sequence))
+}
+
 /// Puts a new message last in its group. Like the next two, it ignores the messages of other queues.
 pub(super) fn added(
     ctx: &mut ShardApplyContext<'_, '_>,

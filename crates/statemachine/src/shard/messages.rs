@@ -2,7 +2,7 @@
 //!
 //! A message of a direct target is a record in `MessagePages` and one in `VisiblePages`, if it has a body. Any other
 //! message is a row in `Messages` and one in `Visible`. So is a queue's second message of the same event, because the
-//! first has taken the slot. Only this module knows the difference.
+//! first has taken the slot, and a message that has failed, because a record has no room for its error. Only this module knows the difference.
 
 use bytes::Bytes;
 
@@ -31,7 +31,7 @@ pub(super) type Position = (u64, u64, u64);
 /// A stored message.
 pub(super) struct Message {
     pub(super) position: Position,
-    /// In a page, it has no delivery id. That takes a hash, which only the replica that answers a consumer needs.
+    /// In a page, it has no delivery id. That takes a hash, which most steps do not need.
     pub(super) row: MessageRow,
     /// Set for a message in a page.
     arrival: Option<ArrivalId>,
@@ -43,9 +43,16 @@ impl Message {
         Receipt { queue, sequence, target, received: self.row.received }
     }
 
+    pub(super) fn id(&self) -> DeliveryId {
+        match self.arrival {
+            Some(arrival) => DeliveryId::of(arrival, Uid(self.position.2)),
+            None => DeliveryId::from_slice(&self.row.delivery_id).unwrap_or_default(),
+        }
+    }
+
     pub(super) fn into_row(mut self) -> MessageRow {
-        if let Some(arrival) = self.arrival {
-            self.row.delivery_id = Bytes::copy_from_slice(&DeliveryId::of(arrival, Uid(self.position.2)).0);
+        if self.arrival.is_some() {
+            self.row.delivery_id = Bytes::copy_from_slice(&self.id().0);
         }
         self.row
     }
@@ -125,6 +132,15 @@ pub(super) fn set_due(ctx: &mut ShardApplyContext<'_, '_>, message: &mut Message
     delete_from_index(ctx, message)?;
     message.row.due_ms = due_ms;
     put(ctx, message)
+}
+
+/// Stores the error of a message's last failure.
+pub(super) fn set_error(ctx: &mut ShardApplyContext<'_, '_>, message: Message, error: &str) -> Result<Message, Error> {
+    delete(ctx, &message)?;
+    let position = message.position;
+    let row = MessageRow { last_error: error.to_owned(), ..message.into_row() };
+    add(ctx, position, &row);
+    Ok(Message { position, row, arrival: None })
 }
 
 /// Deletes a message, but not its body.

@@ -26,6 +26,7 @@ pub mod forward;
 mod guarded;
 mod lanes;
 mod leaving_slots;
+pub mod message_steps;
 pub mod messages;
 pub mod new_events;
 mod ordered;
@@ -159,6 +160,7 @@ fn command(ctx: &mut ShardApplyContext<'_, '_>, kind: &Kind) -> Result<Reply, Er
         Kind::Enqueue(enqueue) => delivery_outcome::enqueue(ctx, enqueue),
         Kind::Receive(receive) => queue::receive(ctx, receive),
         Kind::Settle(settle) => queue::settle(ctx, settle),
+        Kind::Fail(fail) => queue::fail(ctx, fail),
         Kind::Tombstone(tombstone) => tombstone::add_tombstone(ctx, *tombstone),
         Kind::Expire(expire) => expire::expire(ctx, expire),
         Kind::ExpireArchive(expire) => archive::expire(ctx, *expire),

@@ -2,10 +2,11 @@
 //! latest receipt.
 
 use super::{append, fifo};
-use crate::codec::shard::{Attribute, MessageRow, Receipt, Receive, Redrive, Settle, Settlement};
+use crate::codec::shard::{Attribute, Fail, MessageRow, Receipt, Receive, Redrive, Settle, Settlement};
 use crate::key::Range;
 use crate::limits::{RECEIVE_LIMIT_BYTES, VISIBILITY_LIMIT_MS};
 use crate::shard::apply_context::ShardApplyContext;
+use crate::shard::message_steps::{MessageSteps, StepKind};
 use crate::shard::messages::{self, Message};
 use crate::shard::reply::{LeasedMessage, Reply, SettleResult};
 use crate::shard::stored::{REDRIVE_SOURCE, StoredMessage};
@@ -21,11 +22,7 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
     let visible = Range { from: Some(from), to: Some(to), ..Range::all(Table::Visible, [receive.queue]) };
     let limit_rows = usize::try_from(receive.limit).unwrap_or(usize::MAX);
     let due_ms = later(ctx, receive.visibility_ms);
-    // INVARIANT SH-5: a deleted dead-letter queue accepts nothing, so the message stays in its source queue.
-    let redrive = match &receive.redrive {
-        Some(redrive) if redrive.queue != receive.queue && !ctx.has_tombstone(redrive.queue)? => Some(redrive),
-        _ => None,
-    };
+    let redrive = usable_redrive(ctx, receive.queue, receive.redrive.as_ref())?;
     if let Some(fifo) = &receive.fifo {
         return fifo::receive(ctx, (receive, fifo), redrive, due_ms);
     }
@@ -53,6 +50,18 @@ pub(super) fn receive(ctx: &mut ShardApplyContext<'_, '_>, receive: &Receive) ->
     }
     ctx.count(receive.queue)?.due_from_ms = due_from_ms;
     reply(ctx, received)
+}
+
+fn usable_redrive<'r>(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    queue: u64,
+    redrive: Option<&'r Redrive>,
+) -> Result<Option<&'r Redrive>, Error> {
+    // INVARIANT SH-5: a deleted dead-letter queue accepts nothing, so the message stays in its source queue.
+    Ok(match redrive {
+        Some(redrive) if redrive.queue != queue && !ctx.has_tombstone(redrive.queue)? => Some(redrive),
+        _ => None,
+    })
 }
 
 /// Returns the received messages with their bodies. If no caller waits on this replica, the reply is empty.
@@ -91,12 +100,13 @@ pub(super) fn redrive_message(
     to: &Redrive,
 ) -> Result<(), Error> {
     remove_from_queue(ctx, &message)?;
-    let ((queue, mut sequence, mut target), row) = (message.position, message.into_row());
+    let step = MessageSteps { to_queue: to.queue, ..MessageSteps::of(StepKind::DeadLettered, message.position.0) };
+    ctx.facts.message(ctx.meta.time_ms, &message, step);
+    let ((_, mut sequence, mut target), row) = (message.position, message.into_row());
     let received_before = if to.keeps_count { row.received_before.saturating_add(row.received) } else { 0 };
     let mut row = MessageRow { received: 0, received_before, first_received_ms: 0, due_ms: ctx.meta.time_ms, ..row };
     row.attributes.retain(|attribute| attribute.name != REDRIVE_SOURCE);
     row.attributes.push(Attribute { name: REDRIVE_SOURCE.to_owned(), value: to.source.clone() });
-    ctx.facts.moved(queue, to.queue);
     if row.fifo.is_some() {
         (sequence, target, row.enqueued_ms) = (ctx.meta.next_sequence, to.queue, ctx.meta.time_ms);
         ctx.meta.next_sequence += 1;
@@ -120,11 +130,20 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
             Some(message) if has_expired(settlement, &message.row, ctx.meta.time_ms) => SettleResult::Stale,
             Some(mut message) => match settlement.visible_in_ms {
                 None => {
-                    remove(ctx, &message)?;
+                    let had_failed = !message.row.last_error.is_empty() || message.row.received_before > 0;
+                    remove(
+                        ctx,
+                        &message,
+                        MessageSteps { had_failed, ..MessageSteps::of(StepKind::Deleted, receipt.queue) },
+                    )?;
                     SettleResult::Deleted
                 }
                 Some(visible_in_ms) => {
-                    message.row.received -= u32::from(settlement.unseen);
+                    if settlement.unseen {
+                        let step = MessageSteps::of(StepKind::ReturnedUnread, receipt.queue);
+                        ctx.facts.message(ctx.meta.time_ms, &message, step);
+                        message.row.received -= 1;
+                    }
                     hide(ctx, message, later(ctx, visible_in_ms))?;
                     SettleResult::Moved
                 }
@@ -134,15 +153,48 @@ pub(super) fn settle(ctx: &mut ShardApplyContext<'_, '_>, settle: &Settle) -> Re
     Ok(Reply::Settled(settled))
 }
 
+/// Keeps a consumer's error with its message. The result is `Deleted` if the message has moved to the dead-letter queue.
+pub(super) fn fail(ctx: &mut ShardApplyContext<'_, '_>, fail: &Fail) -> Result<Reply, Error> {
+    let (queue, now_ms) = (fail.receipt.queue, ctx.meta.time_ms);
+    // INVARIANT SH-5: nothing is stored under a uid that has a tombstone.
+    let message = if ctx.has_tombstone(queue)? { None } else { of_receipt(ctx, fail.receipt)? };
+    let Some(message) = message else { return Ok(Reply::Settled(vec![SettleResult::Gone])) };
+    if is_stale(fail.receipt, &message.row) || (message.row.fifo.is_some() && message.row.due_ms <= now_ms) {
+        return Ok(Reply::Settled(vec![SettleResult::Stale]));
+    }
+    let may_move = fifo::is_first(ctx, &message)?;
+    let redrive = usable_redrive(ctx, queue, fail.redrive.as_ref())?;
+    let redrive = redrive.filter(|redrive| may_move && (fail.gives_up || message.row.received >= redrive.after));
+    let due_ms = fail.visible_in_ms.map_or(message.row.due_ms.max(now_ms), |ms| later(ctx, ms));
+    let step = MessageSteps {
+        error: fail.error.clone(),
+        error_owner: message.row.bus,
+        retry_ms: if redrive.is_some() { 0 } else { due_ms },
+        ..MessageSteps::of(StepKind::Failed, queue)
+    };
+    ctx.facts.message(now_ms, &message, step);
+    let message = messages::set_error(ctx, message, &fail.error)?;
+    let result = match redrive {
+        Some(redrive) => redrive_message(ctx, message, redrive).map(|()| SettleResult::Deleted)?,
+        None => hide(ctx, message, due_ms).map(|_| SettleResult::Moved)?,
+    };
+    Ok(Reply::Settled(vec![result]))
+}
+
 /// Returns a receipt's message, even if the receipt is stale.
 pub(super) fn of_receipt(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt) -> Result<Option<Message>, Error> {
     messages::get(ctx, (receipt.queue, receipt.sequence, receipt.target))
 }
 
-/// Deletes a received message, unless the receipt is stale. Returns whether it did.
-pub(super) fn take(ctx: &mut ShardApplyContext<'_, '_>, receipt: Receipt) -> Result<bool, Error> {
+/// Deletes a received message that a new one in `to_queue` replaces, unless the receipt is stale. Returns whether it did.
+pub(super) fn take(
+    ctx: &mut ShardApplyContext<'_, '_>,
+    receipt: Receipt,
+    (to_queue, new_id): (u64, &[u8]),
+) -> Result<bool, Error> {
+    let step = MessageSteps { to_queue, new_id: new_id.to_vec(), ..MessageSteps::of(StepKind::Moved, receipt.queue) };
     match of_receipt(ctx, receipt)? {
-        Some(message) if !is_stale(receipt, &message.row) => remove(ctx, &message).map(|()| true),
+        Some(message) if !is_stale(receipt, &message.row) => remove(ctx, &message, step).map(|()| true),
         _ => Ok(false),
     }
 }
@@ -167,7 +219,9 @@ const fn is_stale(receipt: Receipt, row: &MessageRow) -> bool {
     row.received != receipt.received || row.received == 0
 }
 
-pub(super) fn remove(ctx: &mut ShardApplyContext<'_, '_>, message: &Message) -> Result<(), Error> {
+/// Deletes a message, and reports `step` as the reason.
+pub(super) fn remove(ctx: &mut ShardApplyContext<'_, '_>, message: &Message, step: MessageSteps) -> Result<(), Error> {
+    ctx.facts.message(ctx.meta.time_ms, message, step);
     remove_from_queue(ctx, message)?;
     bodies::release(ctx, message.row.body)
 }

@@ -36,7 +36,7 @@ pub(super) fn send(ctx: &mut ShardApplyContext<'_, '_>, send: &SendMessages) -> 
             continue;
         }
         if let Some(receipt) = message.replaces
-            && !queue::take(ctx, receipt)?
+            && !queue::take(ctx, receipt, (send.queue, &message.id))?
         {
             continue;
         }

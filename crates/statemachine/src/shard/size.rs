@@ -60,6 +60,7 @@ pub(super) fn message_added(
     row: &MessageRow,
 ) -> Result<(), Error> {
     usage::added(ctx, (Stored::Message, queue, sequence), row.counted_bytes());
+    ctx.facts.enqueued(queue);
     if let Some(size) = ctx.size(queue)?.filter(|size| is_counted(size, sequence, target)) {
         size.messages += 1;
         size.bytes += row.counted_bytes() as u64;

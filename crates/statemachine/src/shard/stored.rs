@@ -178,6 +178,18 @@ impl StoredMessage {
         Millis(self.0.first_received_ms)
     }
 
+    /// When it is next visible.
+    #[must_use]
+    pub const fn due(&self) -> Millis {
+        Millis(self.0.due_ms)
+    }
+
+    /// The stored form of the error of its last failure; empty if none was reported.
+    #[must_use]
+    pub fn last_error(&self) -> &str {
+        &self.0.last_error
+    }
+
     /// Whether a consumer has received it, and it is still hidden at `now`.
     #[must_use]
     pub const fn is_in_flight(&self, now: Millis) -> bool {

@@ -59,6 +59,7 @@ pub(super) fn refusal(kind: &Kind) -> Option<ShardRejection> {
                 .or(most(usize::try_from(receive.limit).unwrap_or(usize::MAX), RECEIVE_LIMIT_ROWS))
         }
         Kind::Settle(settle) => of_settle(settle),
+        Kind::Fail(fail) => uid(fail.receipt.queue).or_else(|| uid(fail.redrive.as_ref()?.queue)),
         Kind::Tombstone(tombstone) => uid(tombstone.uid),
         Kind::ExpireArchive(expire) => uid(expire.archive),
         Kind::AppendLog(append) => of_log(append),

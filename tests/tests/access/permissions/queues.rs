@@ -75,6 +75,11 @@ fn messages(receipt: &str) -> Vec<Row> {
         row!(ChangeMessageVisibility {
             queue_name: queue_name(), receipt_handle: text(receipt), visibility_timeout: HIDDEN_S,
         } => [("sqs:ChangeMessageVisibility", INBOX)]),
+        row!(FailMessage { queue_name: queue_name(), receipt_handle: text(receipt), error: text("no") } => [
+            ("sqs:ChangeMessageVisibility", INBOX),
+        ]),
+        row!(PeekMessages { queue_name: queue_name() } => [("sqs:ReceiveMessage", INBOX)]),
+        row!(DescribeQueueStatus { queue_name: queue_name() } => [("bascule:DescribeQueueStatus", INBOX)]),
         row!(DeleteMessage { queue_name: queue_name(), receipt_handles: vec![text(receipt)] } => [
             ("sqs:DeleteMessage", INBOX),
         ])

@@ -155,7 +155,9 @@ fn metrics() -> Vec<Row> {
     let list = row!(ListMetrics {} => [("bascule:ListMetrics", "*")]);
     let of_queue = GetMetricDataRequest { queue_name: text("inbox"), ..Default::default() };
     let of_queue = row(&of_queue, &[("bascule:GetMetricData", INBOX)]);
-    vec![list, get("", "", "*"), of_queue, get("orders", "", BUS), get("orders", "ship", RULE)]
+    let totals =
+        row!(GetMetricTotals { metric_names: vec![text("MatchedEvents")] } => [("bascule:GetMetricData", "*")]);
+    vec![list, totals, get("", "", "*"), of_queue, get("orders", "", BUS), get("orders", "ship", RULE)]
 }
 
 fn controls() -> Vec<Row> {

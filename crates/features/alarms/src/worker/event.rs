@@ -38,6 +38,8 @@ pub(super) fn of(
         Statistic::Minimum => "Minimum",
         Statistic::Maximum => "Maximum",
         Statistic::SampleCount => "SampleCount",
+        Statistic::P50 => "p50",
+        Statistic::P99 => "p99",
     };
     let namespace = if settings.queue_name.is_empty() { "AWS/Events" } else { "AWS/SQS" };
     let metric = json!({"namespace": namespace, "name": name, "dimensions": dimensions});

@@ -157,6 +157,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
         )],
     ),
     (Feature::Growth, ON_REQUEST),
+    (Feature::HandlerErrors, ON_REQUEST),
     (
         Feature::IssuedCredentials,
         &[behavior(

@@ -11,10 +11,12 @@ use bascule_model::id::EventId;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::shard::{Attempt, AttemptResult, DetachReason, FinalStatus, KeyHead};
+use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::query::TargetBacklog;
 use bascule_targets::code::DeadLetterCode;
 use bascule_view::{Lane, View};
 
+use super::in_queue::InQueue;
 use super::live::{Leader, Live};
 use super::reasons::{Names, labelled, quote};
 use super::webhooks;
@@ -69,7 +71,13 @@ impl Delivery<'_> {
             dead_letter_arn: letter.and_then(|end| self.letter_arn(end)).unwrap_or_default(),
             error_code: end.map_or("", |end| attribute(end, "ERROR_CODE")).to_owned(),
             forwarded_to_arn: local_bus.map(|arn| arn.to_string()).unwrap_or_default(),
+            message_steps: self.in_queue().to_api(),
+            receive_count: self.in_queue().receive_count(),
         }
+    }
+
+    const fn in_queue(&self) -> InQueue<'_> {
+        InQueue { view: self.view, record: self.record, target: self.target.uid }
     }
 
     fn attempts(&self) -> impl DoubleEndedIterator<Item = &Attempt> {
@@ -133,7 +141,7 @@ impl Delivery<'_> {
 
     fn delivered(&self) -> Diagnosis {
         let Some(bus) = self.arn().filter(|arn| arn.resource_of("events", "event-bus").is_some()) else {
-            return self.say(EventOutcome::Delivered, Reason::Delivered, "");
+            return self.in_queue().diagnosis(self.names()).unwrap_or_else(|| self.accepted());
         };
         let mut diagnosis = self.say(EventOutcome::Delivered, Reason::Forwarded, &format!("That bus is `{bus}`."));
         if self.view.bus_of(&bus).is_none() {
@@ -142,6 +150,19 @@ impl Delivery<'_> {
             diagnosis.advice.push_str(&self.names().fill(advice));
         }
         diagnosis
+    }
+
+    /// Explains a delivery of which nothing more is known.
+    fn accepted(&self) -> Diagnosis {
+        let account = self.view.bus_by_uid(Uid(self.record.bus)).map(|bus| bus.account);
+        let queue = self.arn().and_then(|arn| self.view.queue_of(&arn)).filter(|queue| Some(queue.account) == account);
+        let Some(name) = queue.filter(|_| self.view.has(Feature::HandlerErrors)).map(|queue| &queue.settings.name)
+        else {
+            return self.say(EventOutcome::Delivered, Reason::Delivered, "");
+        };
+        let detail = format!("No receive of its message in `{name}` is recorded.");
+        let advice = format!("`bascule queue status {name}` shows who consumes the queue.");
+        Diagnosis { advice, ..self.say(EventOutcome::Delivered, Reason::Delivered, &detail) }
     }
 
     fn removed(&self) -> Diagnosis {

@@ -15,6 +15,8 @@ pub(super) struct Names<'a> {
     pub(super) rule: &'a str,
     pub(super) target: &'a str,
     pub(super) arn: &'a str,
+    /// The queue that has the event's message.
+    pub(super) queue: &'a str,
 }
 
 impl Names<'_> {
@@ -28,6 +30,7 @@ impl Names<'_> {
             ("{target}", self.target),
             ("{region}", region),
             ("{arn}", self.arn),
+            ("{queue}", self.queue),
         ];
         names.into_iter().fold(text.to_owned(), |text, (name, value)| text.replace(name, value))
     }
@@ -61,12 +64,7 @@ pub(super) fn labelled(label: &str, code: &str, message: &str) -> String {
 
 /// Every reason, with its meaning and advice.
 pub(super) const REASONS: &[(Reason, &str, &str)] = &[
-    (
-        Reason::Delivered,
-        "The target accepted the event.",
-        "If it is still missing, look at the receiver. A queue's message may have been received, purged or \
-         expired since.",
-    ),
+    (Reason::Delivered, "The target accepted the event.", "If it is still missing, look at the receiver."),
     (
         Reason::Forwarded,
         "The event went on to another bus, in this region or another.",
@@ -272,7 +270,7 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
     ),
     (
         Reason::QueueDeleted,
-        "The queue was deleted just as the event was to be stored in it.",
+        "The queue was deleted before the event was stored in it, or before its message was processed.",
         "Create the queue again; then put the event again, or replay it from an archive.",
     ),
     (
@@ -307,5 +305,31 @@ pub(super) const REASONS: &[(Reason, &str, &str)] = &[
         Reason::GivenUp,
         "The event blocked its ordering key, and someone gave it up.",
         "Make sure that the target can take it, also after later events of its key.",
+    ),
+    (
+        Reason::HandlerFailed,
+        "A consumer of the queue reported an error, and the message will come again.",
+        "Fix the cause of the error. `bascule queue status {queue}` shows the consumers.",
+    ),
+    (
+        Reason::MessageNotDeleted,
+        "The message came again, because no consumer deleted it in time or reported an error.",
+        "The consumer may crash, lack the right to delete, or outlast the visibility timeout. Run `bascule queue status \
+         {queue}`.",
+    ),
+    (
+        Reason::MessageDeadLettered,
+        "Consumers failed to process the message, so it moved to a dead-letter queue.",
+        "Fix the consumer. Then send the messages back with `bascule queue move start {queue}`.",
+    ),
+    (
+        Reason::MessageExpired,
+        "The queue's retention period ended before a consumer deleted the message.",
+        "Put the event again, or replay it from an archive. Keep a consumer running, or raise `--message-retention`.",
+    ),
+    (
+        Reason::MessagePurged,
+        "The queue was purged before a consumer deleted the message.",
+        "Put the event again, or replay it from an archive. The audit log says who called PurgeQueue.",
     ),
 ];

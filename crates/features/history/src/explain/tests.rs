@@ -4,24 +4,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bascule_api::v1::{Diagnosis, DiagnosisReason as Reason, EventOutcome};
-use bascule_ingress::ports::history::ExplainQuery;
+use bascule_ingress::ports::history::{ExplainQuery, QueueRights};
 use bascule_keyring::secret::KeyId;
 use bascule_model::id::EventId;
 use bascule_model::uid::{ControlIndex, NodeId, Uid};
-use bascule_statemachine::codec::control::rows::{BusRow, MetaRow, RuleRow, TargetRow};
-use bascule_statemachine::codec::control::{Rule, RuleState, Target};
+use bascule_statemachine::codec::control::rows::{BusRow, MetaRow, QueueRow, RuleRow, TargetRow};
+use bascule_statemachine::codec::control::{Queue, Rule, RuleState, Target};
 use bascule_statemachine::codec::shard::{
     Attempt, AttemptResult, Attribute, DetachReason, FinalStatus, Origin, OriginKind, Stamp, ViolationStamp,
 };
 use bascule_statemachine::control::state::State;
 use bascule_statemachine::ports::query::{LastAttempts, TargetBacklog};
+use bascule_statemachine::shard::message_steps::{MessageSteps, StepKind};
 use bascule_view::View;
 
 use super::answer::{Facts, answer};
 use super::live::{Leader, Live};
 use super::reasons::{Names, REASONS};
 use crate::query::NoPayload;
-use crate::record::{Coverage, EndRecord, EventRecord, TargetName};
+use crate::record::{Coverage, EndRecord, EventRecord, MessageRecord, TargetName};
 
 const EVENT: &str = r#"{"source":"shop","detail-type":"Placed","detail":{"card":"4111"}}"#;
 const MATCHES: &str = r#"{"source":["shop"]}"#;
@@ -103,6 +104,15 @@ impl Case {
         self.end(FinalStatus::DeadLettered, code).attributes.push(attribute);
     }
 
+    /// The message is in the queue `q`, and has been received twice.
+    fn step(&mut self, kind: StepKind) {
+        let queue = Some(Queue { name: "q".to_owned(), retention_ms: 60_000, ..Queue::default() });
+        self.state.queues.insert(Uid(5), QueueRow { uid: 5, account: 11, queue, ..QueueRow::default() });
+        self.end(FinalStatus::Delivered, "");
+        let step = MessageSteps { receive_counts: vec![2], to_queue: 5, ..MessageSteps::of(kind, 5) };
+        self.records[0].messages.push(MessageRecord { target: TARGET.0, moves: 0, step });
+    }
+
     fn backlog(&mut self, rate: Option<u32>, is_breaker_open: bool) {
         let last_attempts = Some(LastAttempts { is_breaker_open, ..LastAttempts::default() });
         let backlog =
@@ -120,8 +130,17 @@ impl Case {
         let view = Arc::new(View::of(ControlIndex(9), state));
         let bus = |uid| Arc::clone(view.bus_by_uid(Uid(uid)).unwrap());
         let (bus, other_buses) = (bus(1), vec![bus(2)]);
-        let query =
-            ExplainQuery { view, bus, runs: None, id: EventId([7; 16]), rule, shows_content, texts: None, other_buses };
+        let query = ExplainQuery {
+            view,
+            bus,
+            runs: None,
+            id: EventId([7; 16]),
+            rule,
+            shows_content,
+            texts: None,
+            other_buses,
+            queue_rights: Arc::new(|_| QueueRights::default()),
+        };
         Facts { query, records, coverage, content, live: BTreeMap::from([((0, 0, TARGET.0), live)]) }
     }
 }
@@ -206,6 +225,11 @@ const SITUATIONS: &[(Reason, Change)] = &[
     (Reason::SourceDeactivated, |it| it.unmatched().records[0].refusal_code = "SOURCE_DEACTIVATED".to_owned()),
     (Reason::KeyBlocked, |it| it.live.leader = Leader::Blocked(Default::default())),
     (Reason::GivenUp, |it| it.letter("GIVEN_UP", "")),
+    (Reason::HandlerFailed, |it| it.step(StepKind::Failed)),
+    (Reason::MessageNotDeleted, |it| it.step(StepKind::Received)),
+    (Reason::MessageDeadLettered, |it| it.step(StepKind::DeadLettered)),
+    (Reason::MessageExpired, |it| it.step(StepKind::Expired)),
+    (Reason::MessagePurged, |it| it.step(StepKind::Purged)),
 ];
 
 #[test]
@@ -225,7 +249,7 @@ fn every_reason_has_an_answer_of_its_own() {
 #[test]
 fn the_manual_lists_every_reason() {
     const MARKER: &str = "<!-- Generated: ./x docs --generate -->\n";
-    let names = Names { id: "ID", bus: "BUS", group: "", rule: "RULE", target: "TARGET", arn: "ARN" };
+    let names = Names { id: "ID", bus: "BUS", group: "", rule: "RULE", target: "TARGET", arn: "ARN", queue: "QUEUE" };
     let word = |name: &'static str| name.splitn(3, '_').last().unwrap();
     let mut table = "| Reason | Outcome | Meaning | What to do |\n|---|---|---|---|\n".to_owned();
     for ((reason, meaning, advice), (_, change)) in REASONS.iter().zip(SITUATIONS) {

@@ -1,9 +1,14 @@
 //! Replaces the stored error texts in the facts of an answer with what the caller may see of them.
 
+use std::collections::BTreeMap;
+
+use bascule_ingress::ports::history::ExplainQuery;
+use bascule_model::uid::Uid;
 use bascule_routing::event_text::{self, ERROR_MESSAGE, TextReader, TextSource};
 
 use super::live::{Leader, Live};
-use crate::record::EventRecord;
+use crate::query::History;
+use crate::record::{EventRecord, MessageRecord};
 
 /// Changes the stamp, so the record's event cannot be decrypted afterwards.
 pub(super) async fn read_arrival(reader: &mut TextReader<'_>, record: &mut EventRecord) {
@@ -31,6 +36,22 @@ pub(super) async fn read_deliveries(reader: &mut TextReader<'_>, record: &mut Ev
                 attribute.value = reader.read(&attribute.value, source(end.target)).await;
             }
         }
+    }
+}
+
+/// A queue has rights of its own, which decide who sees its consumers and their errors.
+pub(super) async fn read_messages(history: &History, query: &ExplainQuery, record: &mut EventRecord) {
+    let mut known = BTreeMap::new();
+    for MessageRecord { step, .. } in &mut record.messages {
+        let of_queue =
+            || query.view.queue_by_uid(Uid(step.queue)).map(|queue| (query.queue_rights)(queue.settings.name.as_str()));
+        let rights = known.entry(step.queue).or_insert_with(of_queue).unwrap_or_default();
+        if !rights.sees_consumers {
+            step.consumer.clear();
+        }
+        let permit = query.texts.filter(|_| rights.sees_errors && query.shows_content);
+        let permit = permit.map(|permit| permit.for_errors_of_message(Uid(step.error_owner)));
+        step.error = history.text_reader(&query.view, permit).read(&step.error, TextSource::default()).await;
     }
 }
 

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use serde::Deserialize;
+use serde_json::value::RawValue;
+
 use bascule_api::time::timestamp;
 use bascule_api::v1::{EventOrigin, EventOriginKind, EventOutcome, HistoryCoverage, RecentEvent};
 use bascule_authz::target_authz::EventAttributes;
@@ -13,6 +16,7 @@ use crate::record::{Coverage, EventRecord, Outcome};
 
 /// The most rule names of one event in a search.
 const RULE_NAMES_LIMIT_COUNT: usize = 10;
+const PREVIEW_LIMIT_CHARS: usize = 200;
 
 pub(super) const OUTCOMES: [(Outcome, EventOutcome); 10] = [
     (Outcome::Unmatched, EventOutcome::Unmatched),
@@ -79,5 +83,15 @@ pub(super) fn recent_event(record: &EventRecord, about: Option<EventAttributes>)
         origin: record.origin.as_ref().map(origin),
         rule_names: rules.into_iter().take(RULE_NAMES_LIMIT_COUNT).cloned().collect(),
         violation: record.violation().to_owned(),
+        detail_preview: String::new(),
     }
+}
+
+pub(super) fn detail_preview(event: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Envelope<'a> {
+        #[serde(borrow)]
+        detail: &'a RawValue,
+    }
+    Some(serde_json::from_str::<Envelope<'_>>(event).ok()?.detail.get().chars().take(PREVIEW_LIMIT_CHARS).collect())
 }

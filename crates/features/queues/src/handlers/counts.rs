@@ -12,6 +12,7 @@ use bascule_ingress::errors;
 use bascule_ingress::stack::Authorized;
 use bascule_model::time::Millis;
 use bascule_model::uid::Uid;
+use bascule_permissions::operation::Operation;
 
 use crate::Handlers;
 
@@ -24,7 +25,11 @@ fn unknown(reason: &str) -> QueueCounts {
     QueueCounts { counts_unknown_reason: reason.to_owned(), ..QueueCounts::default() }
 }
 
-fn known(counted: &DescribeQueueResponse) -> QueueCounts {
+pub(super) fn unanswered() -> QueueCounts {
+    unknown("a shard group did not answer; check `bascule cluster status`")
+}
+
+pub(super) fn known(counted: &DescribeQueueResponse) -> QueueCounts {
     QueueCounts {
         visible_message_count: Some(counted.visible_message_count),
         in_flight_message_count: Some(counted.in_flight_message_count),
@@ -64,10 +69,10 @@ impl Handlers {
     ) -> Vec<QueueCounts> {
         let (mut all, mut asked) = (Vec::new(), Vec::new());
         for (at, queue) in queues.iter().enumerate() {
-            if permit.may_count_messages(queue.settings.name.as_str()) {
+            if permit.may_on_queue(Operation::DescribeQueue, queue.settings.name.as_str()) {
                 let uid = queue.uid;
                 asked.push(async move { (at, self.count_messages(uid).await) });
-                all.push(unknown("a shard group did not answer; check `bascule cluster status`"));
+                all.push(unanswered());
             } else {
                 all.push(unknown("the caller may not sqs:GetQueueAttributes on the queue"));
             }

@@ -14,6 +14,9 @@ use crate::limits::SUBSCRIBE_REDELIVERY_MS;
 /// Longer than the messages are hidden, since a leader may be late to show them again.
 const REMEMBERED_MS: u64 = SUBSCRIBE_REDELIVERY_MS + 1_000;
 
+/// A queue's status shows the failure for this long, which covers a consumer's pauses between receives.
+const REPORTED_MS: u64 = 30_000;
+
 /// The last such failure of each queue on this node.
 #[derive(Default)]
 pub(crate) struct KeyFailures(Mutex<BTreeMap<Uid, (BootMillis, Refusal)>>);
@@ -23,9 +26,13 @@ impl KeyFailures {
     pub(super) fn add(&self, queue: Uid, refusal: &Refusal, now: BootMillis) {
         if refusal.reason == Reason::KeyUnavailable {
             let mut failures = self.0.lock();
-            failures.retain(|_, (at, _)| now.since(*at) < REMEMBERED_MS);
+            failures.retain(|_, (at, _)| now.since(*at) < REPORTED_MS);
             failures.insert(queue, (now, refusal.clone()));
         }
+    }
+
+    pub(super) fn was_recent(&self, queue: Uid, now: BootMillis) -> bool {
+        self.0.lock().get(&queue).is_some_and(|(at, _)| now.since(*at) < REPORTED_MS)
     }
 
     pub(super) fn recent(&self, queue: Uid, now: BootMillis) -> Option<Refusal> {

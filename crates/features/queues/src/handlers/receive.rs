@@ -7,9 +7,7 @@ use futures_util::future::try_join_all;
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_api::time::timestamp;
 use bascule_api::v1::{QueueMessage, ReceiveMessageRequest, ReceiveMessageResponse};
-use bascule_authz::EVENTS_SERVICE;
 use bascule_handlers::queues::check_key;
 use bascule_handlers::{ApiService, request_fields};
 use bascule_ingress::limits::{RECEIVE_LIMIT_MESSAGES, RECEIVE_WAIT_LIMIT_SECONDS};
@@ -21,27 +19,26 @@ use bascule_model::order;
 use bascule_model::time::Millis;
 use bascule_model::uid::{GroupId, Uid};
 use bascule_routing::error::PayloadCryptoError;
-use bascule_routing::event_text::{TextPermit, TextReader};
 use bascule_routing::move_tasks::message_keys;
 use bascule_routing::payload_crypto::FrameBinding;
-use bascule_routing::put::runs::RunFacts;
-use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement, public_sequence};
+use bascule_routing::steps::Step;
+use bascule_statemachine::codec::shard::{FifoReceive, Receive, Settlement};
 use bascule_statemachine::level::Feature;
+use bascule_statemachine::shard::message_steps::{ID_BYTES, MessageSteps, StepKind};
 use bascule_statemachine::shard::reply::LeasedMessage;
-use bascule_statemachine::shard::stored::{BodyKind, REDRIVE_SOURCE};
 use bascule_view::View;
 use bascule_view::group_selector::fifo_groups;
 
 use super::{at_most, fifo, receipts, redrive, send_message};
 use crate::Handlers;
+use crate::consumers::{Call, Consumer, Place};
 use crate::limits::{
     RECEIVE_LIMIT_BYTES, RECEIVE_MAJORITY_LIMIT_MS, RECEIVE_PAUSE_MS, SUBSCRIBE_CHECK_INTERVAL_MS,
     SUBSCRIBE_REDELIVERY_MS,
 };
 
-/// The SQS message attribute that carries an event's trace header
-/// (<https://docs.aws.amazon.com/AWSSimpleQueueService/latest/APIReference/API_ReceiveMessage.html>).
-const TRACE_HEADER: &str = "AWSTraceHeader";
+/// The caller that gets messages.
+pub(super) type Receiver<'a> = (&'a Authorized, &'a Consumer);
 
 struct ReceiveInput {
     queue: request_fields::NameOrArn,
@@ -84,7 +81,9 @@ impl Handlers {
             Box::new(FifoReceive { attempt, ..FifoReceive::default() })
         });
         let asked = Receive { queue: uid.0, limit, visibility_ms, redrive: None, fifo, wait_ms: 0 };
-        let mut messages = self.receive_now(&permit, &view, &asked).await?;
+        let wait = self.state.consumers.wait(Consumer::of(&permit, uid), false, &self.services.clock);
+        let receiver = (&permit, &wait.consumer);
+        let mut messages = self.receive_now(receiver, &view, &asked).await?;
         let mut retired = Box::pin(permit.draining());
         let poll = self.state.long_polls.join(uid);
         let mut turn = None;
@@ -108,7 +107,7 @@ impl Handlers {
             // The permission may have been revoked during the wait.
             permit.reauthorize()?;
             if turn.is_some() {
-                messages = self.receive_now(&permit, &self.services.view_store.current(), &asked).await?;
+                messages = self.receive_now(receiver, &self.services.view_store.current(), &asked).await?;
             }
         }
         // Only now, so that a long poll still gets the messages under other keys as they arrive.
@@ -122,7 +121,7 @@ impl Handlers {
 
     async fn receive_now(
         &self,
-        permit: &Authorized,
+        receiver: Receiver<'_>,
         view: &View,
         asked: &Receive,
     ) -> Result<Vec<QueueMessage>, Refusal> {
@@ -135,7 +134,7 @@ impl Handlers {
             // The messages of an earlier attempt are hidden, so their group would not report them.
             view.queue_by_uid(queue).map(|queue| fifo_groups(view, queue)).unwrap_or_default()
         } else if is_attempt && let Some((group, again)) = self.repeat_attempt(view, asked).await? {
-            let (messages, refusal) = self.decrypt_messages(permit, view, group, again).await;
+            let (messages, refusal) = self.decrypt_messages(receiver, view, group, again).await;
             return refusal.filter(|_| messages.is_empty()).map_or(Ok(messages), Err);
         } else {
             self.state.group_turns.order(queue, self.services.leaders.groups_with_messages(queue).await)
@@ -156,13 +155,10 @@ impl Handlers {
                 Err(_) if !messages.is_empty() => break,
                 Err(error) => return Err(errors::query_error(&error)),
             };
-            let (decrypted, refusal) = self.decrypt_messages(permit, view, group, received).await;
+            let (decrypted, refusal) = self.decrypt_messages(receiver, view, group, received).await;
             bytes += decrypted.iter().map(|it| send_message::size(&it.body, &it.message_attributes)).sum::<usize>();
             messages.extend(decrypted);
             failure = failure.or(refusal);
-        }
-        if let Some(failure) = &failure {
-            self.state.key_failures.add(queue, failure, self.services.clock.boot());
         }
         if messages.is_empty() {
             failure.map_or_else(|| self.check_reach(queue), Err)?;
@@ -237,13 +233,13 @@ impl Handlers {
     /// do not block messages under other keys. Also returns the reason for that.
     pub(super) async fn decrypt_messages(
         &self,
-        permit: &Authorized,
+        (permit, consumer): Receiver<'_>,
         view: &View,
         group: GroupId,
         received: Vec<LeasedMessage>,
     ) -> (Vec<QueueMessage>, Option<Refusal>) {
         let (mut messages, mut waiting, mut failure) = (Vec::with_capacity(received.len()), Vec::new(), None);
-        let (mut keys, mut unreadable) = (BTreeMap::new(), Vec::new());
+        let (mut keys, mut unreadable, mut sent) = (BTreeMap::new(), Vec::new(), Vec::with_capacity(received.len()));
         for message in received {
             if waiting
                 .iter()
@@ -262,7 +258,10 @@ impl Handlers {
                 continue;
             }
             match self.decrypt_message(view, group, &message).await {
-                Ok(Some(decrypted)) => messages.push(decrypted),
+                Ok(Some(decrypted)) => {
+                    messages.push(decrypted);
+                    sent.push(message);
+                }
                 Ok(None) => unreadable.push(message),
                 Err(refusal) => {
                     waiting.push(message);
@@ -273,7 +272,34 @@ impl Handlers {
         if !waiting.is_empty() {
             self.return_to_queue(group, &waiting, SUBSCRIBE_REDELIVERY_MS).await;
         }
+        if let Some(failure) = &failure {
+            self.state.key_failures.add(consumer.queue, failure, self.services.clock.boot());
+        }
+        if !sent.is_empty() {
+            self.report_receive((permit, consumer), view, group, &sent);
+        }
         (messages, failure)
+    }
+
+    /// Tells the list of consumers, the history and the metrics who gets these messages.
+    fn report_receive(&self, (permit, consumer): Receiver<'_>, view: &View, group: GroupId, sent: &[LeasedMessage]) {
+        let (clock, messages) = (&*self.services.clock, || sent.iter().map(|it| &it.message));
+        let repeats = messages().filter(|it| it.receive_count() > 1 && it.last_error().is_empty()).count();
+        let places: Vec<_> = sent.iter().map(|it| Place::of(group, it.receipt)).collect();
+        self.state.consumers.note(consumer, Call::Receive { repeats }, &places, clock);
+        self.state.consumers.check_right(consumer, permit, clock.boot());
+        let mut ids = Vec::with_capacity(sent.len() * ID_BYTES);
+        ids.extend(messages().flat_map(|it| it.delivery_id().unwrap_or_default().0));
+        let steps = MessageSteps {
+            at_ms: clock.wall().0,
+            ids,
+            receive_counts: messages()
+                .map(|it| it.receive_count().saturating_add(it.earlier_receive_count()))
+                .collect(),
+            consumer: consumer.name(),
+            ..MessageSteps::of(StepKind::Received, consumer.queue.0)
+        };
+        self.services.put.steps().observe(view, Step::Messages(&steps));
     }
 
     /// Puts messages back in the queue if they cannot be decrypted yet. They become visible after `visible_in_ms`. No
@@ -328,48 +354,16 @@ impl Handlers {
             }
             Err(error) => return Err(errors::crypto_error(&error)),
         };
-        let id = message.delivery_id().unwrap_or_default();
-        let permit = TextPermit::for_receiver(message, &payload);
-        let own = TextReader::new(&self.services.crypto, view, Some(permit)).attributes(message).await.into_iter();
-        // Only the run's own event, which is encrypted, says which schedule a dead letter is from.
-        let is_letter = message.attributes().any(|(name, _)| name == "ERROR_CODE");
-        let own =
-            own.chain(is_letter.then(|| RunFacts::of(&payload)).flatten().into_iter().flat_map(RunFacts::attributes));
-        let trace = payload.xray_header();
-        let (traceparent, tracestate) = payload.trace().map(|it| (it.traceparent(), it.state)).unwrap_or_default();
         // Older nodes cannot read a handle that includes the time.
         let received_at = Services::cluster(view)?.has(Feature::ReceiptTimes).then(|| self.services.clock.wall());
         // A repeated receive from a FIFO queue gets the same handle.
         let received_at = message.fifo().map(|fifo| Millis(fifo.received_ms)).or(received_at);
-        let is_moved = message.fifo().is_some() && message.attributes().any(|(name, _)| name == REDRIVE_SOURCE);
+        let receipt_handle = receipts::write(&self.services.handles, group, &received.receipt, received_at);
         Ok(Some(QueueMessage {
-            message_deduplication_id: if is_moved { id.to_string() } else { payload.deduplication_id },
-            sequence_number: message.fifo().map_or(payload.ordering_sequence, |fifo| {
-                public_sequence(fifo.control_index, received.receipt.sequence)
-            }),
-            message_attributes: bascule_handlers::message_attributes::to_api(payload.attributes),
-            message_id: id.to_string(),
-            receipt_handle: receipts::write(&self.services.handles, group, &received.receipt, received_at),
-            body: text_of(&payload.body),
-            receive_count: message.receive_count(),
-            sent_time: Some(timestamp(message.enqueued())),
-            first_received_time: Some(timestamp(message.first_received())),
-            attributes: own.chain(trace.map(|header| (TRACE_HEADER.to_owned(), header))).collect(),
-            traceparent,
-            tracestate,
-            message_group_id: payload.message_group_id,
-            sender_id: match message.body_kind() {
-                Some(BodyKind::Sent) => payload.sender_id,
-                _ => EVENTS_SERVICE.to_owned(),
-            },
-            earlier_receive_count: message.earlier_receive_count(),
+            receipt_handle,
+            ..self.readable(view, message, received.receipt.sequence, payload).await
         }))
     }
-}
-
-/// Checking valid text is much faster than the lossy conversion.
-fn text_of(body: &[u8]) -> String {
-    str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body).into_owned(), str::to_owned)
 }
 
 handlers! {

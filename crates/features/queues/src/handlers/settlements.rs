@@ -21,6 +21,7 @@ use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::SettleResult;
 
 use crate::Handlers;
+use crate::consumers::{Call, Consumer, Place};
 use crate::handlers::{at_most, receipts};
 use crate::limits::DELETE_LIMIT_RECEIPTS;
 
@@ -96,7 +97,7 @@ impl Handlers {
         }
         of_group.values_mut().flatten().for_each(|(_, settlement)| settlement.unseen = is_unread);
         if !validate_only {
-            self.apply_settlements(&mut results, of_group).await;
+            self.apply_settlements(&Consumer::of(&permit, uid), &mut results, of_group).await;
         }
         Ok((results, view.index.0))
     }
@@ -131,13 +132,25 @@ impl Handlers {
     }
 
     /// Sends the settlements to their groups and writes the outcomes into `results`.
-    pub(super) async fn apply_settlements(&self, results: &mut [ReceiptResult], of_group: Settlements) {
-        let sent = of_group.into_iter().map(|(group, settlements)| {
-            let (places, settlements): (Vec<_>, Vec<_>) = settlements.into_iter().unzip();
-            self.services.leaders.settle(group, settlements).map(|settled| (places, settled))
+    pub(super) async fn apply_settlements(
+        &self,
+        consumer: &Consumer,
+        results: &mut [ReceiptResult],
+        of_group: Settlements,
+    ) {
+        let sent = of_group.into_iter().map(|(group, asked)| {
+            let settlements = asked.iter().map(|(_, settlement)| *settlement).collect();
+            self.services.leaders.settle(group, settlements).map(move |settled| (group, asked, settled))
         });
-        for (places, settled) in join_all(sent).await {
-            for (nth, at) in places.into_iter().enumerate() {
+        for (group, asked, settled) in join_all(sent).await {
+            for (result, call) in [(SettleResult::Deleted, Call::Deletion), (SettleResult::Moved, Call::Extension)] {
+                let done = asked.iter().zip(settled.iter().flatten()).filter(|(_, it)| **it == result);
+                let places: Vec<_> = done.filter_map(|((_, it), _)| Some(Place::of(group, it.receipt?))).collect();
+                if !places.is_empty() {
+                    self.state.consumers.note(consumer, call, &places, &*self.services.clock);
+                }
+            }
+            for (nth, (at, _)) in asked.into_iter().enumerate() {
                 let result = match &settled {
                     Ok(settled) => settled.get(nth).copied().ok_or_else(|| {
                         errors::internal("the shard group returned fewer results than there are receipt handles")

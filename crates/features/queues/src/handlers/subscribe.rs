@@ -43,6 +43,7 @@ use bascule_statemachine::shard::reply::LeasedMessage;
 use bascule_view::View;
 
 use crate::Handlers;
+use crate::consumers::{Consumer, Wait};
 use crate::handlers;
 use crate::handlers::subscribe::flow::{FlowAction, FlowControl, PollResult};
 use crate::handlers::subscribe::progress::Progress;
@@ -88,6 +89,8 @@ struct Subscription {
     request_id: String,
     queue: Uid,
     name: String,
+    /// Lists the caller among the queue's consumers.
+    listed: Wait,
     visibility_ms: u64,
     flow: FlowControl,
     progress: Progress,
@@ -153,6 +156,11 @@ impl Subscription {
         Ok(Self {
             queue: found.uid,
             name: queue.name,
+            listed: service.state.consumers.wait(
+                Consumer::of(opened.permit(), found.uid),
+                true,
+                &service.services.clock,
+            ),
             visibility_ms: visibility_ms.unwrap_or(own_ms),
             flow: FlowControl::new(credits),
             progress: Progress::default(),
@@ -309,8 +317,13 @@ impl Subscription {
             self.progress.settled(count, self.service.services.clock.boot());
         }
         let is_last = self.deferred.is_none() && requests.len() < SUBSCRIBE_JOINED_LIMIT_ACKS;
-        self.settling =
-            Some(self.spawn(settle::apply(self.service.clone(), audit, self.queue, requests, visible_in_ms)));
+        self.settling = Some(self.spawn(settle::apply(
+            self.service.clone(),
+            audit,
+            self.listed.consumer.clone(),
+            requests,
+            visible_in_ms,
+        )));
         if let Some(limit) = self.flow.credits_if_busy(self.service.services.clock.boot(), self.visibility_ms)
             && is_last
             && visible_in_ms.is_none()
@@ -500,7 +513,8 @@ impl Subscription {
         group: GroupId,
         received: Vec<LeasedMessage>,
     ) -> (u32, Option<PollResult>) {
-        let (messages, failure) = self.service.decrypt_messages(self.opened.permit(), view, group, received).await;
+        let (messages, failure) =
+            self.service.decrypt_messages((self.opened.permit(), &self.listed.consumer), view, group, received).await;
         let count = u32::try_from(messages.len()).unwrap_or(u32::MAX);
         if count > 0 {
             self.progress.sent(count, self.service.services.clock.boot());

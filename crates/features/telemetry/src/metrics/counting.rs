@@ -12,8 +12,10 @@ use bascule_model::uid::{ControlIndex, Uid};
 use bascule_ports::backlogs::{GroupBacklog, RuleBacklog};
 use bascule_routing::steps::{Arrival, ArrivalResult, Attempted, GaveUp, LetterPlace, Step};
 use bascule_statemachine::codec::shard::{AttemptResult, OriginKind, Stamp};
+use bascule_statemachine::shard::message_steps::StepKind;
 use bascule_view::{Lane, View};
 
+use super::percentiles;
 use super::rows::{Slot, Tally};
 use super::series::Subject;
 use super::store::Store;
@@ -32,8 +34,27 @@ pub(super) fn step(store: &Mutex<Store>, view: &View, step: Step<'_>) {
         Step::Attempted(it) => attempted(store, view, it),
         Step::GaveUp(it) => gave_up(store, view, it),
         Step::Throttled(lane) => add_for_lane(store, view, lane, &[count(Metric::ThrottledRules, true)]),
+        Step::Messages(steps) => {
+            let metric = match steps.kind() {
+                StepKind::Received => Metric::NumberOfMessagesReceived,
+                StepKind::Deleted => Metric::NumberOfMessagesDeleted,
+                StepKind::Failed => Metric::NumberOfMessagesFailed,
+                _ => return,
+            };
+            add_for_queue(store, view, Uid(steps.queue), count(metric, steps.count() as u64));
+        }
+        Step::Enqueued(queue, messages) => {
+            add_for_queue(store, view, queue, count(Metric::NumberOfMessagesSent, messages))
+        }
         Step::Committed(..) => {}
     }
+}
+
+fn add_for_queue(store: &Mutex<Store>, view: &View, queue: Uid, tally: (Slot, Tally)) {
+    let Some(account) = view.queue_by_uid(queue).map(|queue| queue.account) else { return };
+    let mut store = store.lock();
+    store.add(Subject::account(account), view.index, &[]);
+    store.add(Subject::queue(account, queue), view.index, &[tally]);
 }
 
 /// Returns each matched rule with the number of its targets. A rule with only direct targets is not in `stamp.rules`.
@@ -95,6 +116,7 @@ fn attempted(store: &Mutex<Store>, view: &View, Attempted { lane, event, attempt
     };
     let (is_first, start_ms) = (attempt.number <= 1, Millis(attempt.started_ms).since(event.received));
     let end_ms = start_ms.saturating_add(attempt.took_ms.into());
+    let (bucket, one) = percentiles::counted(Slot::of(Metric::IngestionToInvocationSuccessLatency), end_ms);
     let tallies = [
         count(Metric::InvocationAttempts, true),
         count(Metric::RetryInvocationAttempts, !is_first),
@@ -103,6 +125,7 @@ fn attempted(store: &Mutex<Store>, view: &View, Attempted { lane, event, attempt
         measure_if(is_first, Metric::IngestionToInvocationStartLatency, start_ms),
         measure_if(is_first, Metric::IngestionToInvocationCompleteLatency, end_ms),
         measure_if(is_delivered, Metric::IngestionToInvocationSuccessLatency, end_ms),
+        (bucket, if is_delivered { one } else { Tally::default() }),
     ];
     add_for_lane(store, view, lane, &tallies);
 }

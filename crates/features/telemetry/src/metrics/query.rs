@@ -16,14 +16,19 @@ use bascule_statemachine::control::topology::Cluster;
 use bascule_view::View;
 
 use super::limits::{RESOLUTIONS, series_limits};
+use super::percentiles;
 use super::rows::{PackedRows, Row, Slot, Tally};
 use super::series::{NODE_KEY, Subject};
 use super::tiers::Tiers;
+use super::totals::TotalsQuestion;
 
 #[derive(Clone, PartialEq, Eq, Message)]
 pub(super) struct Question {
     #[prost(message, repeated, tag = "1")]
     selections: Vec<Selection>,
+    /// Asks for totals instead.
+    #[prost(message, optional, tag = "2")]
+    pub(super) totals: Option<TotalsQuestion>,
 }
 
 /// One metric of one subject.
@@ -65,6 +70,10 @@ struct Found {
 }
 
 impl Question {
+    pub(super) const fn for_totals(totals: TotalsQuestion) -> Self {
+        Self { selections: Vec::new(), totals: Some(totals) }
+    }
+
     /// The keys of the rows that the answer needs.
     pub(super) fn keys(&self) -> BTreeSet<u64> {
         let subjects = self.selections.iter().filter_map(Selection::subject);
@@ -163,7 +172,7 @@ impl Plan {
     }
 
     pub(super) fn question(&self) -> Question {
-        Question { selections: self.queries.iter().flatten().map(|query| query.selection).collect() }
+        Question { selections: self.queries.iter().flatten().map(|query| query.selection).collect(), totals: None }
     }
 
     pub(super) fn merge(self, answers: Vec<(NodeId, Result<Bytes, String>)>) -> Vec<MetricData> {
@@ -231,6 +240,8 @@ impl Resolved {
         let (slot, kind) = (Slot::of(self.metric), self.metric.definition().kind);
         let value = match kind {
             MetricKind::Count => row.get(slot).count as f64,
+            MetricKind::Milliseconds if self.statistic == Statistic::P50 => percentiles::estimate(row, slot, 0.5)?,
+            MetricKind::Milliseconds if self.statistic == Statistic::P99 => percentiles::estimate(row, slot, 0.99)?,
             MetricKind::Milliseconds | MetricKind::Bytes => statistic(row.get(slot), self.statistic)?,
             MetricKind::Backlog | MetricKind::BacklogAge => {
                 let mut all = None;
@@ -260,6 +271,7 @@ fn statistic(tally: Tally, statistic: Statistic) -> Option<f64> {
         Statistic::Average => Some(tally.sum as f64 / tally.count as f64),
         Statistic::Minimum => Some(tally.min as f64),
         Statistic::Maximum => Some(tally.max as f64),
+        Statistic::P50 | Statistic::P99 => None,
     }
 }
 

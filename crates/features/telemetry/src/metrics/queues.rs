@@ -1,5 +1,6 @@
 //! Turns the samples of queues into values of periods, and into gauges for Prometheus.
 
+use std::cell::LazyCell;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
@@ -15,8 +16,12 @@ use super::series::Subject;
 use super::store::Store;
 
 /// Zeros are left out, because a sample without a tally counts as zero.
-fn tallies(backlog: &QueueBacklog) -> Vec<(Slot, Tally)> {
+fn tallies(backlog: &QueueBacklog, is_dead_letter_queue: bool) -> Vec<(Slot, Tally)> {
     let values = [
+        (
+            Metric::ApproximateNumberOfDeadLetters,
+            if is_dead_letter_queue { backlog.visible + backlog.in_flight } else { 0 },
+        ),
         (Metric::ApproximateNumberOfMessagesVisible, backlog.visible),
         (Metric::ApproximateNumberOfMessagesNotVisible, backlog.in_flight),
         (Metric::ApproximateNumberOfMessagesDelayed, backlog.delayed),
@@ -28,9 +33,12 @@ fn tallies(backlog: &QueueBacklog) -> Vec<(Slot, Tally)> {
 /// Adds one sample of a group. A queue that is not in it has no messages there.
 pub(super) fn count(store: &mut Store, view: &View, GroupBacklog { group, queues, .. }: &GroupBacklog) {
     store.add_to_node(Slot::samples(Level::Queue).in_group(group.0));
+    let dead_letter_queues = LazyCell::new(|| view.dead_letter_queues());
     for backlog in queues.iter() {
         let Some(account) = view.queue_by_uid(backlog.queue).map(|queue| queue.account) else { continue };
-        let in_group = tallies(backlog).into_iter().map(|(slot, tally)| (slot.in_group(group.0), tally));
+        let in_group = tallies(backlog, dead_letter_queues.contains_key(&backlog.queue))
+            .into_iter()
+            .map(|(slot, tally)| (slot.in_group(group.0), tally));
         let all: Vec<_> = in_group.chain(backlog.has_more.then_some((Slot::INCOMPLETE, Tally::ONE))).collect();
         store.add(Subject::account(account), view.index, &[]);
         store.add(Subject::queue(account, backlog.queue), view.index, &all);
@@ -43,9 +51,9 @@ pub(super) fn exported<'a>(view: &'a View, backlogs: &[GroupBacklog]) -> Vec<(&'
     if backlogs.is_empty() {
         return Vec::new();
     }
-    let mut rows = BTreeMap::<Uid, Row>::new();
+    let (mut rows, dead_letter_queues) = (BTreeMap::<Uid, Row>::new(), view.dead_letter_queues());
     for backlog in backlogs.iter().flat_map(|it| it.queues.iter()) {
-        rows.entry(backlog.queue).or_default().add(&tallies(backlog));
+        rows.entry(backlog.queue).or_default().add(&tallies(backlog, dead_letter_queues.contains_key(&backlog.queue)));
     }
     let mut all: Vec<(&Queue, Row)> = Vec::new();
     for queue in view.every_queue() {

@@ -44,6 +44,11 @@ impl Slot {
         Self(self.0 % SLOTS_PER_GROUP)
     }
 
+    /// The group of [`Slot::in_group`], or zero.
+    pub(super) const fn group(self) -> u32 {
+        (self.0 / SLOTS_PER_GROUP) as u32
+    }
+
     /// Zero for a slot from 64 on.
     const fn bit(self) -> u64 {
         if self.0 < 64 { 1 << self.0 } else { 0 }

@@ -45,10 +45,15 @@ impl Subject {
         (self.id << 2) | self.level as u64
     }
 
+    /// Returns the level and the id in a key.
+    pub(super) const fn split_key(key: u64) -> (Level, u64) {
+        (Level::ALL[(key & 3) as usize], key >> 2)
+    }
+
     /// Returns the account of the subject with this key, if that still exists.
     pub(super) fn account_of(key: u64, view: &View) -> Option<AccountId> {
-        let id = key >> 2;
-        match Level::ALL[(key & 3) as usize] {
+        let (level, id) = Self::split_key(key);
+        match level {
             Level::Account => AccountId::from_number(id),
             Level::Bus => view.bus_by_uid(Uid(id)).map(|bus| bus.account),
             Level::Rule => view.rule(Uid(id)).map(|rule| rule.account),

@@ -59,8 +59,7 @@ impl MetricKind {
     }
 
     /// The statistics that have a meaning for it, the default first.
-    #[must_use]
-    pub const fn statistics(self) -> &'static [Statistic] {
+    const fn statistics(self) -> &'static [Statistic] {
         use Statistic::{Average, Maximum, Minimum, SampleCount, Sum};
         match self {
             Self::Count => &[Sum],
@@ -193,9 +192,25 @@ metrics! {
         ["bascule_queue_delayed_messages"];
     ApproximateAgeOfOldestMessage BacklogAge Queue "Time since the oldest undeleted message was first sent"
         ["bascule_queue_backlog_age_seconds"];
+    ApproximateNumberOfDeadLetters Backlog Queue "Messages in the queue, if it is a dead-letter queue"
+        ["bascule_queue_dead_letters"];
+    NumberOfMessagesSent Count Queue "Messages that the queue got, also from rules, moves and redrive policies" [];
+    NumberOfMessagesReceived Count Queue "Receives of a message by a consumer, including repeated ones" [];
+    NumberOfMessagesDeleted Count Queue "Messages that a consumer deleted" [];
+    NumberOfMessagesFailed Count Queue "Failures that consumers reported" [];
 }
 
 impl Metric {
+    /// The statistics that it has, the default first.
+    #[must_use]
+    pub const fn statistics(self) -> &'static [Statistic] {
+        use Statistic::{Average, Maximum, Minimum, P50, P99, SampleCount, Sum};
+        match self {
+            Self::IngestionToInvocationSuccessLatency => &[Average, Minimum, Maximum, Sum, SampleCount, P50, P99],
+            _ => self.definition().kind.statistics(),
+        }
+    }
+
     /// Finds a metric by name. Case is ignored, because AWS spells some names in two ways.
     #[must_use]
     pub fn parse(name: &str) -> Option<Self> {

@@ -113,3 +113,23 @@ pub struct Settle {
     #[prost(message, repeated, tag = "1")]
     pub settlements: Vec<Settlement>,
 }
+
+/// Records that a consumer could not process a message, and retries the message or moves it.
+#[derive(Clone, PartialEq, Eq, Message)]
+pub struct Fail {
+    /// The receipt of the latest receive.
+    #[prost(message, required, tag = "1")]
+    pub receipt: Receipt,
+    /// The consumer's error, in the stored form of a text whose quotation is encrypted. Never empty.
+    #[prost(string, tag = "2")]
+    pub error: String,
+    /// Milliseconds of group time until the message is visible again. If absent, its timeout stays.
+    #[prost(uint64, optional, tag = "3")]
+    pub visible_in_ms: Option<u64>,
+    /// Where to move the message if it has no receive left.
+    #[prost(message, optional, tag = "4")]
+    pub redrive: Option<Redrive>,
+    /// Moves it there even if it has receives left.
+    #[prost(bool, tag = "5")]
+    pub gives_up: bool,
+}

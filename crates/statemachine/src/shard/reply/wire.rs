@@ -248,6 +248,7 @@ pub(crate) mod tests {
             first_received_ms: u64::MAX,
             received_before: u32::MAX,
             fifo: None,
+            last_error: "ß".to_owned(),
         }
     }
 

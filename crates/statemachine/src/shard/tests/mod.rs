@@ -6,6 +6,7 @@ mod dead_letters;
 mod destinations;
 mod event_pages;
 mod expiry;
+mod failures;
 mod history;
 mod moves;
 mod naive;

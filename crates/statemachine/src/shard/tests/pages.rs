@@ -12,11 +12,13 @@ use super::{append, entry, event, run, sized_frame};
 use crate::codec;
 use crate::codec::frame::counted_bytes;
 use crate::codec::shard::{
-    CountUsage, Event, Expire, Item, Kind, Measure, PageRow, Receipt, Receive, Redrive, Settle, Settlement, Tombstone,
+    CountUsage, Event, Expire, Fail, Item, Kind, Measure, PageRow, Receipt, Receive, Redrive, Settle, Settlement,
+    Tombstone,
 };
 use crate::key::{Key, Part, Range};
 use crate::overlay::{InMemory, Overlay};
 use crate::ports::tables::Batch;
+use crate::shard::facts::Fact;
 use crate::shard::pages::{self, OpenPages};
 use crate::shard::reply::Reply;
 use crate::shard::stored::StoredMessage;
@@ -97,6 +99,18 @@ fn command((choice, count, pick): Step, receipts: &[Receipt], is_paged: bool) ->
         }
         11 => Kind::Measure(Measure { queue }),
         12 => Kind::CountUsage(CountUsage {}),
+        13 | 14 => Kind::Fail(Fail {
+            receipt: receipts.iter().rev().nth((count % 4) as usize).copied().unwrap_or_default(),
+            error: "it failed".to_owned(),
+            visible_in_ms: (pick % 3 > 0).then_some(pick % 9),
+            redrive: (choice == 14).then(|| Redrive {
+                queue: 51,
+                after: 2,
+                source: "arn".to_owned(),
+                keeps_count: true,
+            }),
+            gives_up: pick % 4 == 0,
+        }),
         _ => Kind::Tombstone(Tombstone { uid: if pick % 4 == 1 { queue } else { 77 } }),
     }
 }
@@ -105,7 +119,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
     #[test]
-    fn messages_in_pages_behave_like_messages_in_rows(entries in vec(vec((0..14_u8, 1..45_u64, 0..90_u64), 1..4), 1..16)) {
+    fn messages_in_pages_behave_like_messages_in_rows(entries in vec(vec((0..16_u8, 1..45_u64, 0..90_u64), 1..4), 1..16)) {
         let (mut paged, mut plain, mut receipts) = (InMemory::default(), InMemory::default(), Vec::new());
         for (steps, time_ms) in entries.iter().zip((1..).step_by(6)) {
             let [of_paged, of_plain] =
@@ -118,6 +132,8 @@ proptest! {
             let (found, expected) = (run(&mut paged, 1, &of_paged), run(&mut plain, 1, &of_plain));
             prop_assert_eq!((&of_follower, &unawaited.effects), (&paged, &found.effects));
             prop_assert_eq!(found.effects, expected.effects);
+            let steps = |facts: &[Fact]| Vec::from_iter(facts.iter().filter(|it| matches!(it, Fact::Messages(_))).cloned());
+            prop_assert_eq!([steps(&found.facts), steps(&unawaited.facts)], [steps(&expected.facts), steps(&expected.facts)]);
             for (reply, expected) in found.replies.into_iter().zip(expected.replies) {
                 if let Reply::Received(received) = &reply {
                     receipts.extend(received.iter().map(|it| it.receipt));

@@ -5,25 +5,25 @@ use std::sync::Arc;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{SettledReceipt, SubscribeSettled};
 use bascule_ingress::audit::{self, CallAudit};
-use bascule_model::uid::Uid;
 use bascule_statemachine::shard::reply::SettleResult;
 
 use crate::Handlers;
+use crate::consumers::Consumer;
 use crate::handlers::settlements;
 
 /// Applies the handles of several requests as one call, and returns a response for each request.
 pub(super) async fn apply(
     service: Handlers,
     audit: Arc<CallAudit>,
-    queue: Uid,
+    consumer: Consumer,
     requests: Vec<Vec<String>>,
     visible_in_ms: Option<u64>,
 ) -> Result<Vec<SubscribeSettled>, Refusal> {
     let sizes: Vec<_> = requests.iter().map(Vec::len).collect();
     let handles: Vec<_> = requests.into_iter().flatten().collect();
     audit.enter(|| audit::note(|facts| facts.parameters = format!(r#"{{"entryCount":{}}}"#, handles.len())));
-    let (mut outcomes, of_group) = service.group_receipts(queue, handles, visible_in_ms);
-    audit.scope(service.apply_settlements(&mut outcomes, of_group)).await;
+    let (mut outcomes, of_group) = service.group_receipts(consumer.queue, handles, visible_in_ms);
+    audit.scope(service.apply_settlements(&consumer, &mut outcomes, of_group)).await;
     let all = SubscribeSettled { results: outcomes.into_iter().map(|it| settled(it, visible_in_ms)).collect() };
     audit.finish(Ok(&all));
     audit.durable().await?;

@@ -1,0 +1,269 @@
+//! Decides what is wrong with a queue, and what to do about it. The CLI and the console both show these words.
+
+use bascule_api::v1::QueueProblem as Problem;
+use bascule_model::queue::Queue;
+
+use crate::consumers::report::{Rate, Report};
+
+/// Messages that wait longer than this show that consumers are slow or stuck.
+const LATE_S: u64 = 60;
+/// Failures or repeats are a problem from this share of the receives on.
+const TROUBLED_SHARE: f64 = 0.2;
+/// Their share counts for this long after the last.
+const RECENT_MS: u64 = 120_000;
+
+/// All that is known about a queue.
+pub(crate) struct Facts<'a> {
+    pub(crate) settings: &'a Queue,
+    pub(crate) visible: u64,
+    pub(crate) in_flight: u64,
+    /// The age of the oldest message, without the queue's delay.
+    pub(crate) waited_s: u64,
+    pub(crate) is_full: bool,
+    pub(crate) is_dead_letter_queue: bool,
+    pub(crate) has_key_problem: bool,
+    pub(crate) consumers: &'a [Report],
+    /// Whether every node has reported its consumers.
+    pub(crate) is_complete: bool,
+}
+
+/// A problem, what was found, and what to do.
+pub(crate) type Finding = (Problem, String, String);
+
+fn messages(count: u64) -> String {
+    if count == 1 { "1 message".to_owned() } else { format!("{count} messages") }
+}
+
+fn duration(seconds: u64) -> String {
+    match seconds {
+        0..120 => format!("{seconds} s"),
+        120..7_200 => format!("{} minutes", seconds / 60),
+        7_200..172_800 => format!("{} hours", seconds / 3_600),
+        _ => format!("{} days", seconds / 86_400),
+    }
+}
+
+impl Facts<'_> {
+    pub(crate) fn finding(&self) -> Finding {
+        let checks = [
+            Self::key,
+            Self::dead_letters,
+            Self::full,
+            Self::unknown,
+            Self::no_consumer,
+            Self::delete_denied,
+            Self::failing,
+            Self::not_deleted,
+            Self::late,
+        ];
+        let fine = || (Problem::None, "No problem was found.".to_owned(), String::new());
+        checks.into_iter().find_map(|check| check(self)).unwrap_or_else(fine)
+    }
+
+    const fn count(&self) -> u64 {
+        self.visible + self.in_flight
+    }
+
+    fn has_active_consumer(&self) -> bool {
+        self.consumers.iter().any(|it| it.is_active)
+    }
+
+    fn total(&self, rate: fn(&Report) -> Rate) -> Rate {
+        self.consumers.iter().map(rate).fold(Rate::default(), Rate::plus)
+    }
+
+    /// Whether this happens to many messages, or is the last that has happened to those in the queue.
+    fn is_common(&self, rate: fn(&Report) -> Rate) -> bool {
+        let (rate, received, deleted) = (self.total(rate), self.total(|it| it.received), self.total(|it| it.deleted));
+        let Some(since_ms) = rate.since_ms else { return false };
+        let is_frequent = since_ms < RECENT_MS && rate.per_second >= TROUBLED_SHARE * received.per_second;
+        self.count() > 0 && (is_frequent || deleted.since_ms.is_none_or(|deleted_ms| since_ms <= deleted_ms))
+    }
+
+    fn what_becomes_of_failures(&self) -> String {
+        match &self.settings.redrive {
+            Some(redrive) => {
+                format!("After {} receives, a message moves to `{}`.", redrive.after, redrive.to.resource())
+            }
+            None => "The queue has no dead-letter queue, so such a message comes again until it expires.".to_owned(),
+        }
+    }
+
+    fn key(&self) -> Option<Finding> {
+        let summary =
+            "Consumers get no messages, because an encryption key is disabled or its provider does not answer.";
+        let advice = "Find the key with `bascule encryption-key list`. Enable it, or repair its provider.";
+        self.has_key_problem.then(|| (Problem::KeyUnavailable, summary.to_owned(), advice.to_owned()))
+    }
+
+    /// A dead-letter queue whose own consumer keeps up is an ordinary queue.
+    fn dead_letters(&self) -> Option<Finding> {
+        let (name, is_drained) = (&self.settings.name, self.has_active_consumer() && self.waited_s < LATE_S);
+        (self.is_dead_letter_queue && self.count() > 0 && !is_drained).then(|| {
+            let summary = format!("This dead-letter queue has {} that failed.", messages(self.count()));
+            let advice = format!(
+                "Read the errors with `bascule queue peek {name}`, and fix their cause. Then send back the messages of \
+                 consumers with `bascule queue move start {name}`, or those of rules with `bascule dead-letter redrive \
+                 --queue {name} --all`."
+            );
+            (Problem::DeadLetters, summary, advice)
+        })
+    }
+
+    fn full(&self) -> Option<Finding> {
+        self.is_full.then(|| {
+            let consumers =
+                if self.has_active_consumer() { "Add consumers" } else { "No consumer is active. Start one" };
+            let advice = format!("{consumers}, or raise the limit with `bascule queue update {}`.", self.settings.name);
+            (Problem::Full, "The queue is at its size limit, so sends fail and deliveries wait.".to_owned(), advice)
+        })
+    }
+
+    /// The rest needs the calls that all nodes have served.
+    fn unknown(&self) -> Option<Finding> {
+        let summary = "Its consumers were not checked, because a node did not report them.";
+        let is_needed = !self.is_complete && self.count() > 0;
+        is_needed.then(|| (Problem::Unknown, summary.to_owned(), "Run `bascule cluster status`.".to_owned()))
+    }
+
+    /// A consumer that holds a message may be busy with it.
+    fn no_consumer(&self) -> Option<Finding> {
+        (self.visible > 0 && self.in_flight == 0 && !self.has_active_consumer()).then(|| {
+            let last = match self.consumers.iter().min_by_key(|it| it.idle_ms) {
+                Some(it) => format!("The last one, `{}`, was seen {} ago.", it.identity.principal_arn, duration(it.idle_ms / 1_000)),
+                None => "None was seen in the last hour.".to_owned(),
+            };
+            let summary = format!("The queue has {}, and no consumer is active. {last}", messages(self.visible));
+            let advice = format!(
+                "Start a consumer: messages expire after {}. If one is running, check which queue it reads, and look for \
+                 denied calls with `bascule audit lookup --category data --refused`.",
+                duration(self.settings.retention_s.into())
+            );
+            (Problem::NoConsumer, summary, advice)
+        })
+    }
+
+    fn delete_denied(&self) -> Option<Finding> {
+        let denied =
+            self.consumers.iter().find(|it| it.is_delete_denied && it.is_active && it.received.since_ms.is_some())?;
+        let summary = format!(
+            "`{}` may receive messages but not delete them, so they come again.",
+            denied.identity.principal_arn
+        );
+        let advice = "Allow it `sqs:DeleteMessage` on the queue, for example with the policy `BasculeConsumer`.";
+        (self.count() > 0).then(|| (Problem::DeleteDenied, summary, advice.to_owned()))
+    }
+
+    fn failing(&self) -> Option<Finding> {
+        self.is_common(|it| it.failed).then(|| {
+            let last = duration(self.total(|it| it.failed).since_ms.unwrap_or_default() / 1_000);
+            let summary = format!("Handlers report errors, last {last} ago. {}", self.what_becomes_of_failures());
+            let advice =
+                format!("Read the errors with `bascule queue peek {}`, and fix their cause.", self.settings.name);
+            (Problem::HandlerFailing, summary, advice)
+        })
+    }
+
+    fn not_deleted(&self) -> Option<Finding> {
+        self.is_common(|it| it.repeated).then(|| {
+            let (name, timeout) = (&self.settings.name, duration(self.settings.visibility_s.into()));
+            let next = self.what_becomes_of_failures();
+            let summary = format!("Messages are received again, without a deletion or a reported error before. {next}");
+            let deletes = self.total(|it| it.deleted).since_ms.is_some_and(|ms| ms < RECENT_MS);
+            let too_long = format!(
+                "jobs take longer than the visibility timeout of {timeout}, raise it with `bascule queue update {name} \
+                 --visibility-timeout SECONDS`."
+            );
+            let advice = if deletes {
+                format!("If {too_long} Otherwise, look in the consumer's log for crashes on some messages.")
+            } else {
+                format!("No message is being deleted: look in the consumer's log for a crash or a missing delete. If {too_long}")
+            };
+            (Problem::NotDeleted, summary, advice)
+        })
+    }
+
+    fn late(&self) -> Option<Finding> {
+        if self.count() == 0 || self.waited_s < LATE_S {
+            return None;
+        }
+        let (waited, deleted) = (duration(self.waited_s), self.total(|it| it.deleted));
+        if deleted.since_ms.is_none_or(|ms| ms >= LATE_S * 1_000) {
+            let summary = format!(
+                "No message was deleted in the last minute. Consumers hold {}, and the oldest message is {waited} old.",
+                messages(self.in_flight)
+            );
+            let advice = "Unless jobs take this long, a handler hangs or its process has died. Look at what it waits for, \
+                          give that a timeout, and restart the consumer.";
+            return Some((Problem::ConsumersStuck, summary, advice.to_owned()));
+        }
+        (self.visible > 0).then(|| {
+            let summary = format!(
+                "Consumers do not keep up. They finish {:.1} messages a second; the queue has {}, and the oldest is {waited} old.",
+                deleted.per_second,
+                messages(self.visible)
+            );
+            (Problem::ConsumersSlow, summary, "Start more consumers, or raise their concurrency.".to_owned())
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_model::name::QueueName;
+
+    use super::*;
+
+    const fn rate(per_second: f64, since_s: u64) -> Rate {
+        Rate { per_second, since_ms: Some(since_s * 1_000) }
+    }
+
+    #[test]
+    fn each_situation_gets_its_problem() {
+        type Change = fn(&mut Facts<'_>, &mut Report);
+        let cases: [(&str, Change, Problem); 19] = [
+            ("working", |_, _| {}, Problem::None),
+            ("a key is disabled", |it, _| it.has_key_problem = true, Problem::KeyUnavailable),
+            ("a dead-letter queue that is drained", |it, _| it.is_dead_letter_queue = true, Problem::None),
+            ("one that is not", |it, by| (it.is_dead_letter_queue, by.is_active) = (true, false), Problem::DeadLetters),
+            ("full", |it, _| it.is_full = true, Problem::Full),
+            ("a silent node", |it, _| it.is_complete = false, Problem::Unknown),
+            ("it does not matter without messages", |it, _| (it.is_complete, it.visible) = (false, 0), Problem::None),
+            ("the consumer has left", |_, by| by.is_active = false, Problem::NoConsumer),
+            ("or is busy with a message", |it, by| (it.in_flight, by.is_active) = (1, false), Problem::None),
+            ("no right to delete", |_, by| by.is_delete_denied = true, Problem::DeleteDenied),
+            ("a rare error", |_, by| by.failed = rate(0.1, 2), Problem::None),
+            ("many errors", |_, by| by.failed = rate(5.0, 2), Problem::HandlerFailing),
+            (
+                "a long backoff",
+                |_, by| (by.failed, by.deleted) = (rate(0.0, 600), rate(0.0, 900)),
+                Problem::HandlerFailing,
+            ),
+            ("errors that have ended", |it, by| (it.visible, by.failed) = (0, rate(5.0, 2)), Problem::None),
+            ("a rare repeat", |_, by| by.repeated = rate(0.1, 2), Problem::None),
+            ("many repeats", |_, by| by.repeated = rate(5.0, 2), Problem::NotDeleted),
+            ("a backlog", |it, _| it.waited_s = 60, Problem::ConsumersSlow),
+            ("one long job among others", |it, _| (it.waited_s, it.visible, it.in_flight) = (600, 0, 1), Problem::None),
+            ("a hung handler", |it, by| (it.waited_s, by.deleted) = (60, rate(0.0, 60)), Problem::ConsumersStuck),
+        ];
+        for (name, change, expected) in cases {
+            let settings = Queue::new(QueueName::parse("jobs").unwrap());
+            let mut facts = Facts {
+                settings: &settings,
+                visible: 3,
+                in_flight: 0,
+                waited_s: 1,
+                is_full: false,
+                is_dead_letter_queue: false,
+                has_key_problem: false,
+                consumers: &[],
+                is_complete: true,
+            };
+            let mut consumer =
+                Report { is_active: true, received: rate(10.0, 0), deleted: rate(10.0, 0), ..Report::default() };
+            change(&mut facts, &mut consumer);
+            let (problem, _, advice) = Facts { consumers: &[consumer], ..facts }.finding();
+            assert_eq!((problem, advice.is_empty()), (expected, expected == Problem::None), "{name}");
+        }
+    }
+}

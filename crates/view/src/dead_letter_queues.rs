@@ -1,0 +1,56 @@
+//! Finds out which queues are dead-letter queues, and whose.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bascule_model::arn::Arn;
+use bascule_model::uid::Uid;
+
+use crate::{Lane, View};
+
+/// The most sources of one queue that are named.
+const SOURCES_LIMIT_COUNT: usize = 10;
+
+impl View {
+    /// Returns every dead-letter queue, with the ARNs of some of its sources. Schedules, and sources in other accounts,
+    /// are not named. It reads every target of the cluster.
+    #[must_use]
+    pub fn dead_letter_queues(&self) -> BTreeMap<Uid, BTreeSet<String>> {
+        let mut all = BTreeMap::<Uid, BTreeSet<String>>::new();
+        let Some(scope) = self.cluster.as_ref().map(|cluster| &cluster.scope) else { return all };
+        let mut add = |to: &Arn, source: &dyn Fn() -> Option<Arn>| {
+            let Some(queue) = self.queue_of(to) else { return };
+            let sources = all.entry(queue.uid).or_default();
+            if sources.len() < SOURCES_LIMIT_COUNT {
+                sources.extend(
+                    source().filter(|arn| self.account_here(arn) == Some(queue.account)).map(|arn| arn.to_string()),
+                );
+            }
+        };
+        for queue in self.every_queue() {
+            if let Some(redrive) = &queue.settings.redrive {
+                add(&redrive.to, &|| Some(Arn::queue(&scope.of_account(queue.account), &queue.settings.name)));
+            }
+        }
+        for bus in self.every_bus() {
+            if let Some(to) = &bus.settings.dead_letter {
+                add(to, &|| Some(Arn::bus(&scope.of_account(bus.account), &bus.name)));
+            }
+        }
+        for lane in self.lanes_from(Uid(0)) {
+            if let Some(to) = &lane.target.dead_letter {
+                add(to, &|| self.owner_arn(lane));
+            }
+        }
+        all
+    }
+
+    /// Returns the ARN of a target's rule or pipe.
+    fn owner_arn(&self, lane: &Lane) -> Option<Arn> {
+        if let Some(pipe) = self.pipe_of(lane) {
+            return self.pipe_arn(pipe);
+        }
+        let (bus, rule) = (self.bus_by_uid(lane.bus)?, self.rule(lane.rule)?);
+        let scope = self.cluster.as_ref()?.scope.of_account(bus.account);
+        self.schedule_group_of(lane).is_none().then(|| Arn::rule(&scope, &bus.name, &rule.name))
+    }
+}
