@@ -4,14 +4,17 @@ import json
 import sys
 import threading
 import time
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from bascule import Client, Context, Error, Repeat, Subscription
+from bascule import Backoff, Client, Context, Error, GiveUp, Repeat, RetryAfter, Subscription
 from bascule.v1.events_pb2 import PutEventsRequestEntry
 from bascule.v1.queues_pb2 import DescribeQueueRequest, QueueMessage
 from bascule.v1.queues_pb2_grpc import QueuesStub
 
 Json = dict[str, Any]
+
+MESSAGE_FIELDS = ("body", "receipt_handle", "receive_count", "event_id", "last_error")
 
 
 def fields(message: object, *names: str) -> Json:
@@ -30,6 +33,7 @@ class Worker(threading.Thread):
         self.result: Json = {"error": "consume did not return"}
 
     def run(self) -> None:
+        backoff = self.request["backoff"]
         try:
             self.client.consume(
                 self.request["queue"],
@@ -38,16 +42,24 @@ class Worker(threading.Thread):
                 stop=self.stop,
                 max_extension=self.request["max_extension_ms"] / 1000,
                 drain_timeout=self.request["drain_ms"] / 1000,
+                backoff=backoff and Backoff(backoff["initial_ms"] / 1000, backoff["max_ms"] / 1000),
             )
             self.result = {}
         except Error as error:
             self.result = failure(error)
 
     def handle(self, message: QueueMessage) -> None:
-        self.handled.append(fields(message, "body", "receipt_handle", "receive_count"))
+        self.handled.append(fields(message, *MESSAGE_FIELDS))
         time.sleep(self.request["handler_ms"] / 1000)
-        if (message.body, message.receive_count) == ("fail", 1):
-            raise RuntimeError("the message asked for a failure")
+        match message.body.split() if message.receive_count == 1 else []:
+            case ["fail"]:
+                raise RuntimeError("the message asked for a failure")
+            case ["fail", "long"]:
+                raise RuntimeError("😀" * 2000)
+            case ["retry", delay_ms]:
+                raise RetryAfter(int(delay_ms) / 1000, "the message asked for a retry")
+            case ["give", "up"]:
+                raise GiveUp("the message asked to give up")
 
 
 class Driver:
@@ -74,7 +86,7 @@ class Driver:
                 return {}
             case "receive":
                 message = self.subscription.receive(request["wait_ms"] / 1000)
-                return {"message": message and fields(message, "body", "receipt_handle", "receive_count")}
+                return {"message": message and fields(message, *MESSAGE_FIELDS)}
             case "close":
                 self.subscription.close()
                 return {}
@@ -89,6 +101,13 @@ class Driver:
                     self.worker.stop.set()
                 self.worker.join()
                 return self.worker.result
+            case "remind":
+                at, delay = request["at_ms"], request["delay_ms"]
+                when = timedelta(milliseconds=delay) if at is None else datetime.fromtimestamp(at / 1000, UTC)
+                self.client.remind(request["queue"], request["name"], when, request["body"])
+                return {}
+            case "cancel_reminder":
+                return {"existed": self.client.cancel_reminder(request["queue"], request["name"])}
             case _:
                 return {"error_code": self.settle(request)}
 
@@ -96,6 +115,10 @@ class Driver:
         try:
             if request["op"] == "ack":
                 self.subscription.ack(request["receipt_handle"])
+            elif request["op"] == "retry_after":
+                self.subscription.retry_after(request["receipt_handle"], request["delay_ms"] / 1000, request["reason"])
+            elif request["op"] == "give_up":
+                self.subscription.give_up(request["receipt_handle"], request["reason"])
             else:
                 change = {"nack": self.subscription.nack, "extend": self.subscription.extend}[request["op"]]
                 change(request["receipt_handle"], request["seconds"])

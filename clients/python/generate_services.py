@@ -10,7 +10,7 @@ from google.protobuf import descriptor_pb2 as pb
 
 # Targets implement this service. A node does not.
 NOT_SERVED = "bascule.v1.Receiver"
-READ = re.compile(r"(Can|Describe|Explain|Filter|Get|List|Lookup|Read|Search|Simulate|Try)[A-Z]")
+READ = re.compile(r"(Can|Describe|Explain|Filter|Get|List|Lookup|Peek|Read|Search|Simulate|Try)[A-Z]")
 # Only its comment tells whether a `request_id` makes a call idempotent or just names it.
 IDEMPOTENT = re.compile(r"Optional idempotency key|Idempotency key|Makes the call idempotent")
 # A repeat succeeds without such a field, so the caller would not notice the loss.

@@ -16,7 +16,7 @@ RULES = {path.rpartition("/")[2]: it.rule for path, it in OPERATIONS.items()}
 NEVER_REPEATED = """
     PutEvents SendMessage PutLogEvents PurgeQueue PurgeDeadLetters RedriveDeadLetters RedriveDeadLetterQueue
     TestTarget ResendEvent
-    ReceiveMessage ChangeMessageVisibility PutPartnerEvents UnblockKey
+    ReceiveMessage ChangeMessageVisibility FailMessage PutPartnerEvents UnblockKey
     CreateJoinToken IssueRegionLinkToken CreateAccessKey
 """
 
@@ -37,6 +37,11 @@ def test_every_unary_operation_of_a_node_has_a_name():
 @pytest.mark.parametrize("name", NEVER_REPEATED.split())
 def test_an_unknown_outcome_is_not_repeated(name):
     assert RULES[name] == Rule.IF_REFUSED
+
+
+@pytest.mark.parametrize("name", ["PeekMessages", "DescribeQueueStatus", "GetMetricTotals", "GetQueueArn"])
+def test_what_changes_nothing_is_a_read(name):
+    assert RULES[name] == Rule.READ
 
 
 def test_a_read_is_repeated():

@@ -1,7 +1,7 @@
 // Lets the conformance suite use the installed package, through lines of JSON. See clients/conformance/README.md.
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { BasculeError, Client, loadContext, type Subscription } from "bascule-client";
+import { BasculeError, Client, GiveUp, loadContext, RetryAfter, type Subscription } from "bascule-client";
 import { type QueueMessage, Queues } from "bascule-client/v1/queues";
 
 type Request =
@@ -11,6 +11,10 @@ type Request =
   | { op: "receive"; wait_ms: number }
   | { op: "ack"; receipt_handle: string }
   | { op: "nack" | "extend"; receipt_handle: string; seconds: number }
+  | { op: "retry_after"; receipt_handle: string; delay_ms: number; reason: string }
+  | { op: "give_up"; receipt_handle: string; reason: string }
+  | { op: "remind"; queue: string; name: string; body: string; delay_ms: number | null; at_ms: number | null }
+  | { op: "cancel_reminder"; queue: string; name: string }
   | {
       op: "consume";
       queue: string;
@@ -18,6 +22,7 @@ type Request =
       handler_ms: number;
       max_extension_ms: number;
       drain_ms: number;
+      backoff: { initial_ms: number; max_ms: number } | null;
     }
   | { op: "close" | "handled" | "stop" | "join" };
 
@@ -25,7 +30,13 @@ let current: Subscription | undefined;
 let worker = { stop: new AbortController(), handled: [] as object[], result: Promise.resolve({}) };
 
 function fields(it: QueueMessage): object {
-  return { body: it.body, receipt_handle: it.receiptHandle, receive_count: it.receiveCount };
+  return {
+    body: it.body,
+    receipt_handle: it.receiptHandle,
+    receive_count: it.receiveCount,
+    event_id: it.eventId,
+    last_error: it.lastError,
+  };
 }
 
 function consume(client: Client, request: Request & { op: "consume" }): typeof worker {
@@ -34,10 +45,22 @@ function consume(client: Client, request: Request & { op: "consume" }): typeof w
   const handler = async (it: QueueMessage) => {
     handled.push(fields(it));
     await sleep(request.handler_ms, undefined, { ref: false });
-    if (it.body === "fail" && it.receiveCount === 1) throw new Error("the message asked for a failure");
+    if (it.receiveCount !== 1) return;
+    if (it.body === "fail") throw new Error("the message asked for a failure");
+    if (it.body === "fail long") throw new Error("😀".repeat(2_000));
+    if (it.body === "give up") throw new GiveUp("the message asked to give up");
+    const delayMs = /^retry (\d+)$/.exec(it.body)?.[1];
+    if (delayMs) throw new RetryAfter(Number(delayMs) / 1_000, "the message asked for a retry");
   };
   const { queue, concurrency, max_extension_ms: maxExtensionMs, drain_ms: drainMs } = request;
-  const consumed = client.consume(queue, handler, { concurrency, maxExtensionMs, drainMs, signal: stop.signal });
+  const backoff = request.backoff ? { initialMs: request.backoff.initial_ms, maxMs: request.backoff.max_ms } : false;
+  const consumed = client.consume(queue, handler, {
+    concurrency,
+    maxExtensionMs,
+    drainMs,
+    backoff,
+    signal: stop.signal,
+  });
   return { stop, handled, result: consumed.then(() => ({}), failure) };
 }
 
@@ -95,6 +118,17 @@ async function answer(client: Client, request: Request): Promise<object> {
     case "nack":
     case "extend":
       return settled(subscription()[request.op](request.receipt_handle, request.seconds));
+    case "retry_after":
+      return settled(subscription().retryAfter(request.receipt_handle, request.delay_ms / 1_000, request.reason));
+    case "give_up":
+      return settled(subscription().giveUp(request.receipt_handle, request.reason));
+    case "remind": {
+      const when = request.at_ms === null ? { milliseconds: request.delay_ms ?? 0 } : new Date(request.at_ms);
+      await client.remind(request.queue, request.name, when, request.body);
+      return {};
+    }
+    case "cancel_reminder":
+      return { existed: await client.cancelReminder(request.queue, request.name) };
     case "close":
       await current?.close();
       return {};

@@ -22,6 +22,7 @@ import { bind, type Operations, repeatOf } from "./operations.js";
 import { Pool } from "./pool.js";
 import { Publisher, type PublisherOptions } from "./publisher.js";
 import { PutResults } from "./put.js";
+import { Reminders, type When } from "./reminders.js";
 import { Renewal } from "./renewal.js";
 import { messageOf, type RequestOf } from "./request.js";
 import type { Repeat } from "./retry.js";
@@ -50,6 +51,7 @@ export class Client extends Services {
   readonly #feeds = new Set<Feed>();
   readonly #publishers = new Set<Publisher>();
   readonly #operations = new Map<DescService, unknown>();
+  readonly #reminders = new Reminders(this);
 
   /**
    * Creates a client for a context file, or without one, for the CLI's current context: that of `BASCULE_CONTEXT`, or
@@ -128,12 +130,27 @@ export class Client extends Services {
 
   /**
    * Calls `handler` for each message until it is stopped, and then lets running handlers finish. A message stays hidden
-   * while its handler runs, and is deleted when that succeeds. A failure goes to `console.warn`, and the message comes
-   * again after its visibility timeout. Throws if the subscription cannot start or go on.
+   * while its handler runs, and is deleted when that succeeds. A failure goes to `console.warn` and to the server. The
+   * message comes again after its visibility timeout, or as `backoff` says. To decide that itself, the handler throws
+   * `RetryAfter` or `GiveUp`. Throws if the subscription cannot start or go on.
    */
   consume(queueName: string, handler: Handler<JsonMessage>, options: ConsumeOptions = {}): Promise<void> {
     const { visibilityTimeout } = options;
     return consume((credits) => this.#openFeed(queueName, { credits, visibilityTimeout }, false), handler, options);
+  }
+
+  /**
+   * Sends `body` to a queue at a time, or after a delay such as `{ hours: 24 }`. It replaces the queue's reminder with
+   * this name, which has 1 to 64 characters from `.-_A-Za-z0-9`. `body` is text, or a value that is written as JSON.
+   * The queue needs `bascule reminder setup QUEUE` once.
+   */
+  remind(queueName: string, name: string, when: When, body: unknown): Promise<void> {
+    return this.#reminders.put(queueName, name, when, body);
+  }
+
+  /** Cancels a reminder. Returns false if there is none with this name, as after it was sent. */
+  cancelReminder(queueName: string, name: string): Promise<boolean> {
+    return this.#reminders.cancel(queueName, name);
   }
 
   /**

@@ -1,5 +1,6 @@
 // Runs a handler for each message of a queue, and lets running handlers finish at shutdown.
 import { setTimeout as sleep } from "node:timers/promises";
+import { type Backoff, backoffOf, backoffSeconds, failureOf, GiveUp, RetryAfter } from "./failure.js";
 import { type Feed, TIMER_MAX_MS } from "./feed.js";
 import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
 import { CREDITS_MAX_COUNT } from "./inbox.js";
@@ -19,22 +20,25 @@ export interface ConsumeOptions {
   maxExtensionMs?: number;
   /** How long running handlers may go on at shutdown. The default is 30,000. */
   drainMs?: number;
+  /** Delays failed messages; `true` means the defaults. Without it, they come again after their visibility timeout. */
+  backoff?: Backoff | boolean;
 }
 
 /** @internal */
 export async function consume(
   open: (credits: number) => Promise<Feed>,
   handler: Handler<JsonMessage>,
-  { concurrency = 1, signal, maxExtensionMs = 3_600_000, drainMs = 30_000 }: ConsumeOptions,
+  { concurrency = 1, signal, maxExtensionMs = 3_600_000, drainMs = 30_000, backoff: givenBackoff }: ConsumeOptions,
 ): Promise<void> {
   if (!Number.isInteger(concurrency) || concurrency < 1 || concurrency > CREDITS_MAX_COUNT)
     throw new RangeError(`concurrency is ${concurrency}; set it to a whole number from 1 to ${CREDITS_MAX_COUNT}`);
   for (const [name, value] of Object.entries({ maxExtensionMs, drainMs })) {
     if (!(value > 0)) throw new RangeError(`${name} is ${value}; set it to more than 0`);
   }
+  const backoff = backoffOf(givenBackoff);
   const feed = await open(concurrency);
   if (signal?.aborted) return feed.close();
-  const workers = Array.from({ length: concurrency }, () => work(feed, handler, maxExtensionMs));
+  const workers = Array.from({ length: concurrency }, () => work(feed, handler, maxExtensionMs, backoff));
   try {
     await untilStopped(workers, signal);
   } finally {
@@ -65,7 +69,12 @@ async function drain(feed: Feed, workers: Promise<void>[], drainMs: number): Pro
     console.warn(`bascule: handlers for ${feed.queueName} outlasted the drain timeout; their messages may come again`);
 }
 
-async function work(feed: Feed, handler: Handler<JsonMessage>, maxExtensionMs: number): Promise<void> {
+async function work(
+  feed: Feed,
+  handler: Handler<JsonMessage>,
+  maxExtensionMs: number,
+  backoff: Required<Backoff> | undefined,
+): Promise<void> {
   for (let lease = await feed.take(Infinity); lease; lease = await feed.take(Infinity)) {
     const name = `message ${lease.message.messageId} of ${feed.queueName}`;
     feed.inbox.hold(lease, performance.now() + maxExtensionMs);
@@ -75,7 +84,12 @@ async function work(feed: Feed, handler: Handler<JsonMessage>, maxExtensionMs: n
         console.warn(`bascule: cannot acknowledge ${name}, which may come again:`, error);
       });
     } catch (error) {
-      console.warn(`bascule: the handler failed for ${name}, which will come again:`, error);
+      if (error instanceof GiveUp) console.warn(`bascule: the handler gave up ${name}:`, error);
+      else if (!(error instanceof RetryAfter)) console.warn(`bascule: the handler failed for ${name}:`, error);
+      const failure = failureOf(error, backoff && backoffSeconds(backoff, lease.message.receiveCount, Math.random()));
+      await feed.fail(lease, failure).catch((refusal: unknown) => {
+        console.warn(`bascule: cannot report the failure of ${name}, which may come again:`, refusal);
+      });
     }
     feed.inbox.forget(lease);
   }

@@ -1,22 +1,26 @@
-// Writes an event's detail as JSON, and refuses what `JSON.stringify` would change or leave out.
+// Writes an event's detail or a reminder's body as JSON, and refuses what `JSON.stringify` would change or leave out.
 import { types } from "node:util";
 import { isRecord, kindOf, misfit } from "./misfit.js";
 
 /** A string is taken as JSON text, which the server checks. */
 export function detailText(detail: unknown): string {
   if (typeof detail === "string") return detail;
-  const text = isRecord(detail) ? JSON.stringify(detail, strictReplacer()) : "";
+  const text = isRecord(detail) ? jsonText("detail", detail) : "";
   if (!text.startsWith("{")) throw misfit("detail", kindOf(detail), "a plain object, or to JSON text");
   return text;
 }
 
-function strictReplacer(): (this: Record<string, unknown>, key: string, value: unknown) => unknown {
+export function jsonText(field: string, value: unknown): string {
+  return JSON.stringify(value, strictReplacer(field));
+}
+
+function strictReplacer(field: string): (this: Record<string, unknown>, key: string, value: unknown) => unknown {
   /** The objects that enclose the current value, outermost first. */
   const parents: { object: unknown; path: string }[] = [];
   return function (key, value) {
     while (parents.length > 0 && parents.at(-1)?.object !== this) parents.pop();
     const parent = parents.at(-1);
-    const path = !parent ? "detail" : Array.isArray(this) ? `${parent.path}[${key}]` : `${parent.path}.${key}`;
+    const path = !parent ? field : Array.isArray(this) ? `${parent.path}[${key}]` : `${parent.path}.${key}`;
     // `value` has been through `toJSON`, which hides these two.
     const original = this[key];
     if (Buffer.isBuffer(original) || (types.isDate(original) && value === null)) throw notJson(path, original);

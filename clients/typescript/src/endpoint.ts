@@ -4,6 +4,7 @@ import { checkServerIdentity, type SecureContext } from "node:tls";
 import { ChannelCredentials, type ChannelOptions, Client, connectivityState } from "@grpc/grpc-js";
 import { Attempt } from "./attempt.js";
 import { BasculeError } from "./error.js";
+import { VERSION } from "./generated/version.js";
 import { Health } from "./health.js";
 import { mayRepeat } from "./retry.js";
 import { unreachable } from "./status.js";
@@ -14,6 +15,7 @@ const CONNECT_WAIT_MS = 1_000;
 const CONNECT_MAX_MS = 5_000;
 
 const OPTIONS: ChannelOptions = {
+  "grpc.primary_user_agent": `bascule-typescript/${VERSION}`,
   "grpc.keepalive_time_ms": 20_000,
   "grpc.keepalive_timeout_ms": 10_000,
   // With the global pool, a new channel would get the connection that has just failed.

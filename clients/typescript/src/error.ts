@@ -54,8 +54,12 @@ export function refusal(reason: string, message: string, details: Details = {}):
 
 /** Marks the last failure of a call of which an earlier attempt may have taken effect. */
 export function withUnknownOutcome(error: BasculeError): BasculeError {
-  if (error.outcomeUnknown) return error;
+  return error.outcomeUnknown ? error : withAdvice(error, "an earlier attempt may have taken effect", true);
+}
+
+/** Returns a copy with a longer message. */
+export function withAdvice(error: BasculeError, advice: string, outcomeUnknown = error.outcomeUnknown): BasculeError {
   const { kind, message, reason, code, metadata, requestId, retryAfterMs } = error;
-  const details = { reason, code, metadata, requestId, retryAfterMs, outcomeUnknown: true };
-  return new BasculeError(kind, `${message}; an earlier attempt may have taken effect`, details);
+  const details = { reason, code, metadata, requestId, retryAfterMs, outcomeUnknown };
+  return new BasculeError(kind, `${message}; ${advice}`, details);
 }

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Attempt } from "./attempt.js";
 import type { Endpoint } from "./endpoint.js";
 import { BasculeError } from "./error.js";
+import type { Failure } from "./failure.js";
 import { type QueueMessage, Queues, type SubscribeResponse } from "./generated/bascule/v1/queues_pb.js";
 import type { Change, Inbox, Lease } from "./inbox.js";
 import type { Pool } from "./pool.js";
@@ -79,6 +80,13 @@ export class Feed {
       this.#wakeReader();
       this.#steer();
     }
+  }
+
+  /** Reports a handler's failure. An extension that arrived after the report would overwrite its delay. */
+  async fail(lease: Lease<QueueMessage>, failure: Failure): Promise<void> {
+    this.inbox.forget(lease);
+    while (lease.changing) await this.#change(Infinity);
+    await this.receipts.fail(lease.message.receiptHandle, failure);
   }
 
   async close(): Promise<void> {

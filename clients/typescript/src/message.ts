@@ -1,4 +1,5 @@
 // Gives received messages their methods.
+import { failureOf, GiveUp, RetryAfter } from "./failure.js";
 import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
 import { kindOf, misfit } from "./misfit.js";
 import type { Receipts } from "./receipts.js";
@@ -17,6 +18,10 @@ export interface ReceivedMessage extends JsonMessage {
   nack(delaySeconds?: number): Promise<void>;
   /** Keeps the message hidden for `seconds` from now. */
   extend(seconds: number): Promise<void>;
+  /** Reports a failure, after which the message comes again in `delaySeconds`. */
+  retryAfter(delaySeconds: number, reason?: string): Promise<void>;
+  /** Reports a failure, and moves the message to the dead-letter queue, if there is one. */
+  giveUp(reason?: string): Promise<void>;
 }
 
 /** @internal */
@@ -25,14 +30,22 @@ export function withJson(message: QueueMessage): JsonMessage {
 }
 
 /** @internal */
-export function withReceipt(message: QueueMessage, receipts: Pick<Receipts, "delete" | "change">): ReceivedMessage {
+export function withReceipt(
+  message: QueueMessage,
+  receipts: Pick<Receipts, "delete" | "change" | "fail">,
+): ReceivedMessage {
   const extend = async (seconds: unknown) => {
     // Without this check, a missing number would mean 0, and give the message away.
     if (typeof seconds !== "number") throw misfit("seconds", kindOf(seconds), "a number");
     await receipts.change(message.receiptHandle, seconds);
   };
   const ack = () => receipts.delete(message.receiptHandle);
-  return withMethods(withJson(message), { ack, nack: (delaySeconds = 0) => extend(delaySeconds), extend });
+  const nack = (delaySeconds = 0) => extend(delaySeconds);
+  const retryAfter = async (delaySeconds: number, reason?: string) => {
+    await receipts.fail(message.receiptHandle, failureOf(new RetryAfter(delaySeconds, reason)));
+  };
+  const giveUp = (reason?: string) => receipts.fail(message.receiptHandle, failureOf(new GiveUp(reason)));
+  return withMethods(withJson(message), { ack, nack, extend, retryAfter, giveUp });
 }
 
 /** The methods are not enumerable and the prototype stays, so the message compares and serializes as a plain one. */

@@ -23,10 +23,11 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 }
 
 /** A misspelt option would otherwise be ignored, and an event could go to the wrong bus. */
-export function checkOptions(options: unknown, known: readonly string[]): void {
-  if (!isRecord(options)) throw misfit("options", kindOf(options), "an object");
+export function checkOptions(options: unknown, known: readonly string[], field?: string): void {
+  if (!isRecord(options)) throw misfit(field ?? "options", kindOf(options), "an object");
   const unknown = Object.keys(options).find((key) => !known.includes(key));
-  if (unknown !== undefined) throw new TypeError(`the option ${unknown} is unknown; use ${known.join(", ")}`);
+  if (unknown === undefined) return;
+  throw new TypeError(`${field ? `${field}.` : "the option "}${unknown} is unknown; use ${known.join(", ")}`);
 }
 
 function tagOf(value: unknown): string {

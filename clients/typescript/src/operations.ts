@@ -13,7 +13,7 @@ export type Operations<S extends DescService> = {
     : never;
 };
 
-const READ = /^(Can|Check|Describe|Explain|Filter|Get|List|Lookup|Read|Search|Simulate|Test|Try)[A-Z]/;
+const READ = /^(Can|Check|Describe|Explain|Filter|Get|List|Lookup|Peek|Read|Search|Simulate|Test|Try)[A-Z]/;
 /** A repeat of these could succeed without the secret that the first response had. */
 const RETURN_SECRET_ONCE = new Set([
   "CreateAccessKey",

@@ -1,4 +1,5 @@
 // A subscription to a queue, for applications that receive and acknowledge messages themselves.
+import { failureOf, GiveUp, RetryAfter } from "./failure.js";
 import type { Feed } from "./feed.js";
 import { type ReceivedMessage, withReceipt } from "./message.js";
 
@@ -49,6 +50,16 @@ export class Subscription implements AsyncIterable<ReceivedMessage> {
   /** Keeps a message hidden for `seconds` from now. */
   extend(receiptHandle: string, seconds: number): Promise<void> {
     return this.#feed.receipts.change(receiptHandle, seconds);
+  }
+
+  /** Reports a failure, after which the message comes again in `delaySeconds`. */
+  async retryAfter(receiptHandle: string, delaySeconds: number, reason?: string): Promise<void> {
+    await this.#feed.receipts.fail(receiptHandle, failureOf(new RetryAfter(delaySeconds, reason)));
+  }
+
+  /** Reports a failure, and moves the message to the dead-letter queue, if there is one. */
+  giveUp(receiptHandle: string, reason?: string): Promise<void> {
+    return this.#feed.receipts.fail(receiptHandle, failureOf(new GiveUp(reason)));
   }
 
   /** Returns the unread messages to the queue, within 5 seconds. Those read can still be acknowledged. */

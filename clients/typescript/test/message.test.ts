@@ -10,7 +10,7 @@ const plain = (body: string) => create(QueueMessageSchema, { messageId: "m", rec
 function received(body: string) {
   const calls: unknown[][] = [];
   const record = (...values: unknown[]) => Promise.resolve(void calls.push(values));
-  return { calls, message: withReceipt(plain(body), { delete: record, change: record }) };
+  return { calls, message: withReceipt(plain(body), { delete: record, change: record, fail: record }) };
 }
 
 test("a message compares, spreads and serializes as a plain one", () => {
@@ -25,6 +25,16 @@ test("the methods use the message's receipt handle", async () => {
   await Promise.all([message.ack(), message.nack(), message.nack(3), message.extend(9)]);
   await assert.rejects(message.extend(undefined as never), /seconds is undefined/);
   assert.deepEqual(calls, [["h"], ["h", 0], ["h", 3], ["h", 9]]);
+});
+
+test("a message reports its failure", async () => {
+  const { calls, message } = received("{}");
+  await Promise.all([message.retryAfter(1.5, "busy"), message.giveUp("bad")]);
+  await assert.rejects(message.retryAfter(undefined as never), /delaySeconds is undefined/);
+  assert.deepEqual(calls, [
+    ["h", { error: "busy", retryDelaySeconds: 2 }],
+    ["h", { error: "bad", giveUp: true }],
+  ]);
 });
 
 test("json parses the body, and never quotes it", () => {

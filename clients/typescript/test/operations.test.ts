@@ -28,6 +28,7 @@ function assertRules(names: string, withoutId: string, withId: string): void {
 
 test("reads are repeated freely", () => {
   assertRules("ListQueues DescribeCluster GetUser SearchEvents TestEventPattern", "freely", "freely");
+  assertRules("PeekMessages DescribeQueueStatus GetMetricTotals GetQueueArn", "freely", "freely");
 });
 
 test("a change of configuration is repeated only with a request id", () => {
@@ -38,7 +39,7 @@ test("a call that takes effect each time is never repeated after an unknown outc
   const documented = "PutEvents SendMessage PutLogEvents PurgeQueue PurgeDeadLetters RedriveDeadLetters";
   assertRules(`${documented} RedriveDeadLetterQueue TestTarget ResendEvent`, "ifRefused", "ifRefused");
   assertRules("PutPartnerEvents ReceiveMessage UnblockKey AssumeRole CreateConsoleLink", "ifRefused", "ifRefused");
-  assertRules("StartMessageMoveTask", "ifRefused", "ifRefused");
+  assertRules("StartMessageMoveTask FailMessage", "ifRefused", "ifRefused");
 });
 
 test("a call that returns a secret only once is never repeated after an unknown outcome", () => {

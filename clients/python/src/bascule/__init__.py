@@ -3,9 +3,23 @@
 from .client import Client
 from .context import Context
 from .errors import Error, Kind
+from .failures import Backoff, GiveUp, RetryAfter
 from .message import Message, ReceivedMessage
 from .publisher import Publisher
 from .retry import Repeat
 from .subscription import Subscription
 
-__all__ = ["Client", "Context", "Error", "Kind", "Message", "Publisher", "ReceivedMessage", "Repeat", "Subscription"]
+__all__ = [
+    "Backoff",
+    "Client",
+    "Context",
+    "Error",
+    "GiveUp",
+    "Kind",
+    "Message",
+    "Publisher",
+    "ReceivedMessage",
+    "Repeat",
+    "RetryAfter",
+    "Subscription",
+]

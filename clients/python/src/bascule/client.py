@@ -5,20 +5,23 @@ import re
 import threading
 import weakref
 from collections.abc import Callable, Iterable
+from datetime import UTC, datetime
 from typing import Self, Unpack
 
 import grpc
 
-from . import entries, lookup
+from . import entries, lookup, reminders
 from .consumer import Consumer, Handler, check_options
 from .context import Context
 from .endpoints import Attempt, Endpoints
 from .entries import Detail, PutOptions
 from .errors import Error, Kind
+from .failures import Backoff
 from .feed import Feed
 from .operations import Call
 from .publisher import DELAY, Publisher
 from .puts import Put
+from .reminders import Reminders, When
 from .retry import RESOLVE_ROUNDS, Repeat
 from .services import Services
 from .subscription import Subscription
@@ -58,6 +61,7 @@ class Client(Services):
         self._endpoints = Endpoints(context, min(attempt_timeout, ATTEMPT_TIMEOUT_MAX), call_timeout, session_token)
         self._feeds: weakref.WeakSet[Feed] = weakref.WeakSet()
         self._publishers: weakref.WeakSet[Publisher] = weakref.WeakSet()
+        self._reminders = Reminders(self)
 
     def call[Request, Response](
         self,
@@ -129,18 +133,32 @@ class Client(Services):
         visibility_timeout: int | None = None,
         max_extension: float = 3600,
         drain_timeout: float = 30,
+        backoff: Backoff | None = None,
     ) -> None:
         """Calls `handler` for each message, on `concurrency` threads, until `stop` is set. Times are in seconds.
 
         A message stays hidden while its handler runs, for up to `max_extension`, and is deleted when it returns. If it
-        raises, that is logged, and the message comes again after its visibility timeout.
+        raises, that is logged and reported to the server. The message comes again after its visibility timeout, or as
+        `backoff` says. To decide that itself, the handler raises `RetryAfter` or `GiveUp`.
 
         Without `stop`, a call in the main thread stops at SIGINT or SIGTERM. Running handlers then have `drain_timeout`
         to finish. Raises `Error` if the subscription cannot start or go on.
         """
-        check_options(concurrency, max_extension, drain_timeout)
+        check_options(concurrency, max_extension, drain_timeout, backoff)
         feed = self._open_feed(queue, concurrency, visibility_timeout, prefetch=False)
-        Consumer(feed, handler, max_extension, stop).run(concurrency, drain_timeout)
+        Consumer(feed, handler, max_extension, stop, backoff).run(concurrency, drain_timeout)
+
+    def remind(self, queue: str, name: str, when: When, body: object) -> None:
+        """Sends `body` to a queue at a time, or after a delay. It replaces the queue's reminder with this name.
+
+        `body` is text, or a value that is written as JSON. `name` has 1 to 64 characters from `.-_A-Za-z0-9`. The queue
+        needs `bascule reminder setup QUEUE` once. Raises `Error`, or `TypeError` or `ValueError` for a bad argument.
+        """
+        self._reminders.put(queue, reminders.build(name, when, body, datetime.now(UTC)))
+
+    def cancel_reminder(self, queue: str, name: str) -> bool:
+        """Cancels a reminder. Returns False if there is none with this name, as after it was sent. Raises `Error`."""
+        return self._reminders.cancel(queue, name)
 
     def close(self) -> None:
         """Closes publishers, subscriptions and connections. Calls in progress fail, so let `consume` return first."""

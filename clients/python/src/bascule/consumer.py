@@ -3,14 +3,16 @@
 import contextlib
 import inspect
 import logging
+import random
 import signal
 import threading
 import time
 from collections.abc import Callable, Iterator
 
 from .errors import Error
+from .failures import Backoff, GiveUp, RetryAfter, failure_of
 from .feed import Feed
-from .inbox import CREDITS_MAX
+from .inbox import CREDITS_MAX, Lease
 from .v1.queues_pb2 import QueueMessage
 
 STOP_CHECK_INTERVAL = 0.05
@@ -20,18 +22,39 @@ Handler = Callable[[QueueMessage], object]
 _log = logging.getLogger("bascule")
 
 
-def check_options(concurrency: int, max_extension: float, drain_timeout: float) -> None:
+def check_options(concurrency: int, max_extension: float, drain_timeout: float, backoff: Backoff | None) -> None:
     if not 1 <= concurrency <= CREDITS_MAX:
         raise ValueError(f"concurrency must be 1 to {CREDITS_MAX}, but is {concurrency}")
     if not (max_extension > 0 and drain_timeout > 0):
         raise ValueError(f"times must be above 0 seconds, but are {max_extension} and {drain_timeout}")
+    if not isinstance(backoff, Backoff | None):
+        raise TypeError(f"backoff must be a bascule.Backoff, but has the type {type(backoff).__name__}")
+
+
+def report(feed: Feed, lease: Lease, error: BaseException, backoff: Backoff | None) -> None:
+    """Logs a handler's error and tells the server. If that fails, the message comes again after its timeout."""
+    name = f"message {lease.message.message_id} of {feed.queue}"
+    failure = failure_of(error, backoff.delay(lease.message.receive_count, random.random()) if backoff else None)
+    if isinstance(error, RetryAfter):
+        _log.info("the handler asked to retry %s after %s seconds: %r", name, failure.delay, failure.error)
+    elif isinstance(error, GiveUp):
+        _log.warning("the handler gave up %s: %r", name, failure.error)
+    else:
+        _log.error("the handler failed for %s", name, exc_info=error)
+    try:
+        feed.fail(lease, failure)
+    except (Error, ValueError) as refusal:
+        _log.warning("cannot report the failure of %s, which may come again: %s", name, refusal)
 
 
 class Consumer:
     """One call of `Client.consume`."""
 
-    def __init__(self, feed: Feed, handler: Handler, max_extension: float, stop: threading.Event | None) -> None:
+    def __init__(
+        self, feed: Feed, handler: Handler, max_extension: float, stop: threading.Event | None, backoff: Backoff | None
+    ) -> None:
         self._feed, self._handler, self._max_extension, self._stop = feed, handler, max_extension, stop
+        self._backoff = backoff
         self._stopping = False
         self._failure: BaseException | None = None
 
@@ -80,19 +103,20 @@ class Consumer:
         try:
             while not self._is_stopping() and (lease := self._feed.take(None, hold=self._max_extension)):
                 try:
-                    self._handle(lease.message)
+                    self._handle(lease)
                 finally:
                     self._feed.forget(lease)
         except BaseException as failure:
             self._failure = self._failure or failure
         self._stopping = True
 
-    def _handle(self, message: QueueMessage) -> None:
+    def _handle(self, lease: Lease) -> None:
+        message = lease.message
         name = f"message {message.message_id} of {self._feed.queue}"
         try:
             result = self._handler(message)
-        except Exception:
-            _log.exception("the handler failed for %s, which will come again", name)
+        except Exception as error:
+            report(self._feed, lease, error, self._backoff)
             return
         if inspect.isawaitable(result):
             raise TypeError("the handler is async, so its work was not done; pass a function that blocks")

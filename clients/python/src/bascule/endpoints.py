@@ -1,5 +1,6 @@
 """Sends the attempts of a call to a cluster's nodes in turn, and avoids nodes that failed lately."""
 
+import importlib.metadata
 import random
 import threading
 import time
@@ -14,10 +15,17 @@ from .errors import Error, Kind
 from .renewal import Renewal
 from .retry import Repeat
 
+try:
+    VERSION = importlib.metadata.version("bascule-client")
+except importlib.metadata.PackageNotFoundError:
+    # Some bundlers copy a package without its metadata.
+    VERSION = "unknown"
+
 AVOID_FIRST = 0.25
 AVOID_MAX = 4.0
 HURRIED_ATTEMPT = 2.0
 CHANNEL_OPTIONS = (
+    ("grpc.primary_user_agent", f"bascule-python/{VERSION}"),
     # Despite its name, this is the timeout of connecting.
     ("grpc.min_reconnect_backoff_ms", 1_000),
     # Otherwise a new channel would inherit the failed connection of the one that it replaces.

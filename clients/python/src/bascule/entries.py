@@ -51,13 +51,13 @@ def build(
     if isinstance(resources, str) or not isinstance(resources, Iterable | None):
         raise TypeError(f"resources must be a list of strings, but is {resources!r}")
     entry = PutEventsRequestEntry(
-        source=_text("source", source),
-        detail_type=_text("detail_type", detail_type),
-        detail=_text("detail", detail) if isinstance(detail, str) else _json(detail),
-        resources=[_text(f"resources[{at}]", it) for at, it in enumerate(resources or ())],
-        event_bus_name="" if bus is None else _text("bus", bus),
-        ordering_key="" if ordering_key is None else _text("ordering_key", ordering_key),
-        client_token="" if client_token is None else _text("client_token", client_token),
+        source=text("source", source),
+        detail_type=text("detail_type", detail_type),
+        detail=text("detail", detail) if isinstance(detail, str) else _json(detail),
+        resources=[text(f"resources[{at}]", it) for at, it in enumerate(resources or ())],
+        event_bus_name="" if bus is None else text("bus", bus),
+        ordering_key="" if ordering_key is None else text("ordering_key", ordering_key),
+        client_token="" if client_token is None else text("client_token", client_token),
     )
     if time is not None:
         if not isinstance(time, datetime):
@@ -90,7 +90,7 @@ def put_one(put_events: PutEvents, entry: PutEventsRequestEntry) -> str:
     return result
 
 
-def _text(name: str, value: object) -> str:
+def text(name: str, value: object) -> str:
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a string, but has the type {type(value).__name__}")
     if not value.isascii() and (found := _SURROGATE.search(value)):
@@ -101,17 +101,21 @@ def _text(name: str, value: object) -> str:
 def _json(detail: object) -> str:
     if not isinstance(detail, Mapping):
         raise TypeError(f"detail must be a dict or JSON text, but has the type {type(detail).__name__}")
+    return json_text("detail", detail)
+
+
+def json_text(name: str, value: object) -> str:
     try:
-        _check("detail", detail)
-        return json.dumps(detail, ensure_ascii=False, separators=(",", ":"), default=dict)
+        _check(name, value)
+        return json.dumps(value, ensure_ascii=False, separators=(",", ":"), default=dict)
     except RecursionError:
-        raise ValueError("detail contains itself, or is nested too deeply for Python") from None
+        raise ValueError(f"{name} contains itself, or is nested too deeply for Python") from None
 
 
 def _check(path: str, value: object) -> None:
     """`json.dumps` would not say where the mistake is, and would turn other keys into strings."""
     if isinstance(value, str):
-        _text(path, value)
+        text(path, value)
     elif isinstance(value, float):
         if not math.isfinite(value):
             raise ValueError(f"{path} is {value}, which JSON cannot express; use None or a string")
@@ -122,7 +126,7 @@ def _check(path: str, value: object) -> None:
             _check(f"{path}[{at}]", item)
     elif isinstance(value, Mapping):
         for key, item in value.items():
-            _text(f"the key {key!r} of {path}", key)
+            text(f"the key {key!r} of {path}", key)
             _check(f"{path}[{key!r}]", item)
     else:
         raise TypeError(f"{path} has the type {type(value).__name__}, which JSON cannot express; convert it first")

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from . import retry
 from .endpoints import Attempt, Endpoints
 from .errors import Error
+from .failures import Failure
 from .inbox import Change, Inbox, Lease
 from .receipts import Receipts
 from .retry import Repeat
@@ -101,6 +102,13 @@ class Feed:
     def forget(self, lease: Lease) -> None:
         with self._changed:
             self._inbox.forget(lease)
+
+    def fail(self, lease: Lease, failure: Failure) -> None:
+        """Reports a handler's failure. An extension that arrived after the report would overwrite its delay."""
+        with self._changed:
+            self._inbox.forget(lease)
+            self._changed.wait_for(lambda: not lease.changing)
+        self.receipts.fail(lease.message.receipt_handle, failure)
 
     def forget_running(self) -> None:
         with self._changed:

@@ -4,6 +4,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from .failures import Delay, GiveUp, RetryAfter, failure_of
 from .receipts import Receipts
 from .v1.queues_pb2 import QueueMessage
 
@@ -19,6 +20,10 @@ class ReceivedMessage:
         self.receipt_handle: str = proto.receipt_handle
         self.receive_count: int = proto.receive_count
         self.attributes: Mapping[str, str] = proto.attributes
+        self.event_id: str = proto.event_id
+        """The id of its event. Empty for a message that was sent to the queue directly."""
+        self.last_error: str = proto.last_error
+        """The error of its last failure, if a consumer reported one."""
 
     def json(self) -> Any:
         """Parses the body. For an event, the result has its detail under `detail`. Raises `ValueError`."""
@@ -49,3 +54,11 @@ class Message(ReceivedMessage):
     def extend(self, seconds: int) -> None:
         """Keeps the message hidden for `seconds` from now. Raises `Error`."""
         self._receipts.change(self.receipt_handle, seconds)
+
+    def retry_after(self, delay: Delay, reason: str = "") -> None:
+        """Reports a failure, after which the message comes again in `delay` seconds. Raises `Error`."""
+        self._receipts.fail(self.receipt_handle, failure_of(RetryAfter(delay, reason)))
+
+    def give_up(self, reason: str = "") -> None:
+        """Reports a failure, and moves the message to the dead-letter queue, if there is one. Raises `Error`."""
+        self._receipts.fail(self.receipt_handle, failure_of(GiveUp(reason)))

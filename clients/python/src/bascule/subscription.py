@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Self
 
+from .failures import Delay, GiveUp, RetryAfter, failure_of
 from .feed import Feed
 from .message import Message
 from .v1 import queues_pb2 as pb
@@ -43,6 +44,14 @@ class Subscription:
     def extend(self, receipt_handle: str, seconds: int) -> None:
         """Keeps a message hidden for `seconds` from now. Raises `Error`."""
         self._feed.receipts.change(receipt_handle, seconds)
+
+    def retry_after(self, receipt_handle: str, delay: Delay, reason: str = "") -> None:
+        """Reports a failure, after which the message comes again in `delay` seconds. Raises `Error`."""
+        self._feed.receipts.fail(receipt_handle, failure_of(RetryAfter(delay, reason)))
+
+    def give_up(self, receipt_handle: str, reason: str = "") -> None:
+        """Reports a failure, and moves the message to the dead-letter queue, if there is one. Raises `Error`."""
+        self._feed.receipts.fail(receipt_handle, failure_of(GiveUp(reason)))
 
     def close(self) -> None:
         """Returns the unread messages to the queue, within 5 seconds. Those read can still be acknowledged."""

@@ -4,16 +4,19 @@ import asyncio
 import os
 import weakref
 from collections.abc import Iterable
+from datetime import UTC, datetime
 from typing import Self, Unpack
 
-from .. import entries
+from .. import entries, reminders
 from ..client import Client as BlockingClient
 from ..consumer import check_options
 from ..context import Context
 from ..entries import Detail, PutOptions
+from ..failures import Backoff
 from ..operations import Call
 from ..publisher import DELAY
 from ..publisher import Publisher as BlockingPublisher
+from ..reminders import When
 from ..v1.events_pb2 import PutEventsRequest, PutEventsRequestEntry, PutEventsResponse
 from . import threads
 from .consumer import Consumer, Handler
@@ -75,16 +78,27 @@ class Client(Services):
         visibility_timeout: int | None = None,
         max_extension: float = 3600,
         drain_timeout: float = 30,
+        backoff: Backoff | None = None,
     ) -> None:
         """Awaits `handler` for each message, in `concurrency` tasks, until `stop` is set or this call is cancelled.
 
-        A message is deleted when its handler returns, and comes again if it raises. At the end, running handlers have
-        `drain_timeout` seconds to finish, and are then cancelled. It installs no signal handlers.
+        A message is deleted when its handler returns, and comes again if it raises: after its visibility timeout, or as
+        `backoff` says. To decide that itself, the handler raises `RetryAfter` or `GiveUp`. At the end, running handlers
+        have `drain_timeout` seconds to finish, and are then cancelled. It installs no signal handlers.
         """
-        check_options(concurrency, max_extension, drain_timeout)
+        check_options(concurrency, max_extension, drain_timeout, backoff)
         reader = self._reader(queue, concurrency, visibility_timeout, prefetch=False)
-        consumer = Consumer(reader, self._pool, handler, max_extension)
+        consumer = Consumer(reader, self._pool, handler, max_extension, backoff)
         await consumer.run(concurrency, stop or asyncio.Event(), drain_timeout)
+
+    async def remind(self, queue: str, name: str, when: When, body: object) -> None:
+        """Sends `body` to a queue at a time, or after a delay. It replaces the queue's reminder with this name."""
+        reminder = reminders.build(name, when, body, datetime.now(UTC))
+        await self._pool.run(lambda: self._core.result()._reminders.put(queue, reminder))
+
+    async def cancel_reminder(self, queue: str, name: str) -> bool:
+        """Cancels a reminder. Returns False if there is none with this name, as after it was sent. Raises `Error`."""
+        return await self._pool.run(lambda: self._core.result().cancel_reminder(queue, name))
 
     async def close(self) -> None:
         """Closes publishers, subscriptions and connections, and goes on with that if it is cancelled."""

@@ -1,12 +1,16 @@
 """Runs an async handler for each message of a queue, and lets running handlers finish at shutdown."""
 
 import asyncio
+import functools
 import inspect
 import logging
 from collections.abc import Awaitable, Callable
 
+from ..consumer import report
 from ..errors import Error
+from ..failures import Backoff
 from ..feed import Feed
+from ..inbox import Lease
 from ..message import ReceivedMessage
 from .reader import Reader
 from .threads import Pool
@@ -19,8 +23,11 @@ _log = logging.getLogger("bascule")
 class Consumer:
     """One call of `Client.consume`. Times are in seconds."""
 
-    def __init__(self, reader: Reader, pool: Pool, handler: Handler, max_extension: float) -> None:
+    def __init__(
+        self, reader: Reader, pool: Pool, handler: Handler, max_extension: float, backoff: Backoff | None
+    ) -> None:
         self._reader, self._pool, self._handler, self._max_extension = reader, pool, handler, max_extension
+        self._backoff = backoff
         self._stopping = False
 
     async def run(self, concurrency: int, stop: asyncio.Event, drain_timeout: float) -> None:
@@ -56,11 +63,12 @@ class Consumer:
     async def _work(self, feed: Feed, stop: asyncio.Event) -> None:
         while not (self._stopping or stop.is_set()) and (lease := await self._reader.take(self._max_extension)):
             try:
-                await self._handle(feed, ReceivedMessage(lease.message))
+                await self._handle(feed, lease)
             finally:
                 feed.forget(lease)
 
-    async def _handle(self, feed: Feed, message: ReceivedMessage) -> None:
+    async def _handle(self, feed: Feed, lease: Lease) -> None:
+        message = ReceivedMessage(lease.message)
         name = f"message {message.message_id} of {feed.queue}"
         try:
             if is_async := inspect.isawaitable(work := self._handler(message)):
@@ -69,7 +77,10 @@ class Consumer:
             # A handler that awaits a cancelled task has failed, but nobody has asked its worker to stop.
             if isinstance(error, asyncio.CancelledError) and (task := asyncio.current_task()) and task.cancelling():
                 raise
-            _log.exception("the handler failed for %s, which will come again", name)
+            try:
+                await self._pool.run(functools.partial(report, feed, lease, error, self._backoff))
+            except ValueError:
+                _log.error("the handler failed for %s after the client was closed", name, exc_info=error)
             return
         if not is_async:
             raise TypeError("the handler is not async, so it blocks the event loop; define it with `async def`")

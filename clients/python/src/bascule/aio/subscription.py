@@ -3,6 +3,7 @@
 import asyncio
 from typing import Self
 
+from ..failures import Delay, GiveUp, RetryAfter, failure_of
 from ..message import ReceivedMessage
 from ..receipts import Receipts
 from ..v1.queues_pb2 import QueueMessage
@@ -28,6 +29,15 @@ class Message(ReceivedMessage):
     async def extend(self, seconds: int) -> None:
         """Keeps the message hidden for `seconds` from now. Raises `Error`."""
         await self._pool.run(lambda: self._receipts.change(self.receipt_handle, seconds))
+
+    async def retry_after(self, delay: Delay, reason: str = "") -> None:
+        """Reports a failure, after which the message comes again in `delay` seconds. Raises `Error`."""
+        failure = failure_of(RetryAfter(delay, reason))
+        await self._pool.run(lambda: self._receipts.fail(self.receipt_handle, failure))
+
+    async def give_up(self, reason: str = "") -> None:
+        """Reports a failure, and moves the message to the dead-letter queue, if there is one. Raises `Error`."""
+        await self._pool.run(lambda: self._receipts.fail(self.receipt_handle, failure_of(GiveUp(reason))))
 
 
 class Subscription:
