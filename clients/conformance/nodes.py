@@ -87,6 +87,13 @@ class Cluster:
         self.cli("target", "put", "--rule", queue, "--id", "queue", "--arn", arn)
         return arn
 
+    def dead_letter_queue(self, queue: str) -> str:
+        """Gives a queue a dead-letter queue, and returns its name."""
+        name = f"{queue}-failed"
+        arn = self.cli("queue", "create", name)["Arn"]
+        self.cli("queue", "update", queue, "--redrive-arn", arn, "--max-receive-count", 10)
+        return name
+
     def counts(self, queue: str) -> tuple[int, int]:
         """The numbers of visible and of hidden messages."""
         described = self.cli("queue", "describe", queue)

@@ -20,6 +20,12 @@ from nodes import TIMEOUT_SECONDS, Json
 PROTO = Path(__file__).resolve().parents[2] / "proto"
 # A DescribeQueue for this queue is not part of any script, and is not recorded.
 WARM_UP_QUEUE = "warm-up"
+SCRIPTED_METHODS = (
+    ("Events", "PutEvents"),
+    ("Queues", "DescribeQueue"),
+    ("Queues", "Subscribe"),
+    ("Queues", "FailMessage"),
+)
 
 
 @dataclass(frozen=True)
@@ -47,6 +53,14 @@ class Request(NamedTuple):
     time: float
     seconds_left: float
     fields: Json
+    user_agent: str
+
+
+class Change(NamedTuple):
+    """A ChangeMessageVisibility, with the time of its response."""
+
+    time: float
+    fields: Json
 
 
 def load_api(folder: Path) -> descriptor_pool.DescriptorPool:
@@ -66,6 +80,9 @@ class Servers:
     def __init__(self, api: descriptor_pool.DescriptorPool, pki: Path, script: list[list[Step]]) -> None:
         self.api, self.script = api, script
         self.requests: list[Request] = []
+        self.changes: list[Change] = []
+        self.change_seconds = 0.0
+        """How long a ChangeMessageVisibility takes."""
         self.servers: list[grpc.Server] = []
         self.reached: set[grpc.Server] = set()
         self.lock = threading.Lock()
@@ -76,14 +93,14 @@ class Servers:
         """Starts one more server, and returns its endpoint."""
         server = grpc.server(ThreadPoolExecutor(8))
         self.servers.append(server)
-        for service, method in (("Events", "PutEvents"), ("Queues", "DescribeQueue"), ("Queues", "Subscribe")):
+        for service, method in SCRIPTED_METHODS:
             # On the wire, a unary call is a stream of one message.
             handler: grpc.RpcMethodHandler[bytes, bytes]
             handler = grpc.stream_stream_rpc_method_handler(self._handler(server, method))
             generic = grpc.method_handlers_generic_handler(f"bascule.v1.{service}", {method: handler})
             server.add_generic_rpc_handlers([generic])
         # A subscription extends its unread messages whenever it needs to, so that is not part of any script.
-        succeed: grpc.RpcMethodHandler[bytes, bytes] = grpc.unary_unary_rpc_method_handler(lambda *_: b"")
+        succeed: grpc.RpcMethodHandler[bytes, bytes] = grpc.unary_unary_rpc_method_handler(self._change)
         changes = grpc.method_handlers_generic_handler("bascule.v1.Queues", {"ChangeMessageVisibility": succeed})
         server.add_generic_rpc_handlers([changes])
         port = server.add_secure_port(f"{address}:0", self.tls)
@@ -96,6 +113,15 @@ class Servers:
 
     def _message(self, name: str) -> Message:
         return message_factory.GetMessageClass(self.api.FindMessageTypeByName(f"bascule.v1.{name}"))()
+
+    def _fields(self, method: str, request: bytes) -> Json:
+        message = self._message(f"{method}Request").FromString(request)
+        return json_format.MessageToDict(message, preserving_proto_field_name=True)
+
+    def _change(self, request: bytes, _: grpc.ServicerContext) -> bytes:
+        time.sleep(self.change_seconds)
+        self.changes.append(Change(time.monotonic(), self._fields("ChangeMessageVisibility", request)))
+        return b""
 
     def _next_steps(self, server: grpc.Server, request: Request) -> list[Step]:
         if request.fields.get("queue_name") == WARM_UP_QUEUE:
@@ -110,10 +136,10 @@ class Servers:
         def handle(requests: Iterator[bytes], call: grpc.ServicerContext) -> Iterator[bytes]:
             ended = threading.Event()
             call.add_callback(ended.set)
-            request = self._message(f"{method}Request").FromString(next(requests))
-            fields = json_format.MessageToDict(request, preserving_proto_field_name=True)
+            fields = self._fields(method, next(requests))
+            agent = next((str(value) for key, value in call.invocation_metadata() if key == "user-agent"), "")
             with self.lock:
-                steps = self._next_steps(server, Request(time.monotonic(), call.time_remaining(), fields))
+                steps = self._next_steps(server, Request(time.monotonic(), call.time_remaining(), fields, agent))
             for step in steps:
                 if isinstance(step, dict):
                     yield json_format.ParseDict(step, self._message(f"{method}Response")).SerializeToString()

@@ -6,7 +6,7 @@ import os
 import subprocess
 import threading
 from collections.abc import Iterator
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
@@ -254,3 +254,46 @@ def test_async_consume_stops_and_refuses_a_blocking_handler(run: Any, node: Clus
 
     run(test)
     assert sum(node.counts(queue)) == 1
+
+
+def test_a_message_reports_failures(client: Any, node: Cluster, queue: str) -> None:
+    failed = node.dead_letter_queue(queue)
+    event_id = client.put(queue, "Test", {})
+    messages = client.subscribe(queue).messages(TIMEOUT_SECONDS)
+    next(messages).retry_after(timedelta(0), "busy")
+    message = next(messages)
+    assert (message.event_id, message.last_error) == (event_id, "busy")
+    message.give_up("bad")
+    assert [it.message.last_error for it in client.queues.peek_messages(queue_name=failed).messages] == ["bad"]
+    assert client.queues.describe_queue_status(queue_name=queue).status.consumers[0].user_agent.startswith("bascule-py")
+    assert client.metrics.get_metric_totals(metric_names=["NumberOfMessagesFailed"]).seconds > 0
+
+
+def test_asyncio_reminders_and_failures(bascule: Any, run: Any, node: Cluster, queue: str) -> None:
+    failed = node.dead_letter_queue(queue)
+    node.cli("reminder", "setup", queue)
+
+    async def test(client: Any) -> None:
+        stop, errors = asyncio.Event(), []
+
+        async def handle(message: Any) -> None:
+            errors.append(message.last_error)
+            if len(errors) == 3:
+                stop.set()
+            raise [KeyError("id"), bascule.RetryAfter(0, "busy"), bascule.GiveUp("bad")][len(errors) - 1]
+
+        await client.remind(queue, "later", timedelta(days=1), "text")
+        assert [await client.cancel_reminder(queue, "later") for _ in range(2)] == [True, False]
+        await client.remind(queue, "now", timedelta(0), {"id": 1})
+        await client.consume(queue, handle, stop=stop, visibility_timeout=3600, backoff=bascule.Backoff())
+        assert errors == ["", "KeyError: 'id'", "busy"]
+        async with client.subscribe(failed, visibility_timeout=3600) as messages:
+            message = await messages.receive()
+            assert (message.json(), message.last_error) == ({"id": 1}, "bad")
+            await message.retry_after(0, "again")
+            message = await messages.receive()
+            assert message.last_error == "again"
+            await message.give_up("for good")
+        assert (await client.queues.peek_messages(queue_name=failed)).messages[0].message.last_error == "for good"
+
+    run(test)

@@ -176,3 +176,24 @@ def test_a_publisher_fails_only_the_bad_entries_and_their_keys(node: Cluster, qu
     stopped = "ENTRY_PREDECESSOR_FAILED"
     assert check(script, node.context, queue) == ["ENTRY_SOURCE_RESERVED", stopped, "ok", "ok", "ok", stopped, "ok"]
     wait_until("the queue has the good events", lambda: node.counts(queue) == (4, 0))
+
+
+def test_reminders_and_the_failures_of_a_message(node: Cluster, queue: str) -> None:
+    node.dead_letter_queue(queue)
+    node.cli("reminder", "setup", queue)
+    script = """
+        await client.remind(queue, "later", Temporal.Duration.from({ hours: 24 }), "text");
+        await client.remind(queue, "now", Temporal.Now.instant(), { id: 1 });
+        const messages = await client.subscribe(queue);
+        await (await messages.receive()).retryAfter(0, "busy");
+        const message = await messages.receive();
+        assert.deepEqual([message.json(), message.lastError], [{ id: 1 }, "busy"]);
+        await message.giveUp("bad");
+        assert.ok(await client.cancelReminder(queue, "later"));
+        const { status } = await client.queues.describeQueueStatus({ queueName: queue });
+        assert.match(status.consumers[0].userAgent, /^bascule-typescript/);
+        assert.ok((await client.metrics.getMetricTotals({ metricNames: ["NumberOfMessagesFailed"] })).seconds > 0);
+        const peeked = await client.queues.peekMessages({ queueName: `${queue}-failed` });
+        console.log(JSON.stringify(peeked.messages.map((it) => it.message.lastError)));
+    """
+    assert check(script, node.context, queue) == ["bad"]

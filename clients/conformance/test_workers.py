@@ -42,8 +42,8 @@ def without_the_right_to_extend(start: Starter, name: str) -> Driver:
     return start.driver(context)
 
 
-def consume(driver: Driver, queue: str, **options: int) -> Driver:
-    defaults = {"concurrency": 1, "handler_ms": 0, "max_extension_ms": FOREVER_MS, "drain_ms": 60_000}
+def consume(driver: Driver, queue: str, **options: object) -> Driver:
+    defaults = {"concurrency": 1, "handler_ms": 0, "max_extension_ms": FOREVER_MS, "drain_ms": 60_000, "backoff": None}
     assert driver.ask("consume", queue=queue, **(defaults | options)) == {}
     return driver
 
