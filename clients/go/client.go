@@ -17,7 +17,11 @@ import (
 	"google.golang.org/grpc"
 )
 
-const attemptTimeoutMax = time.Minute
+const (
+	attemptTimeoutMax = time.Minute
+	// The server shows it in its list of a queue's consumers. A test compares the version with the server's.
+	userAgent = "bascule-go/0.5.0"
+)
 
 // ErrClosed is the error, or its cause, after a client, subscription or publisher was closed.
 var ErrClosed = errors.New("the client or subscription is closed")
@@ -42,7 +46,10 @@ type Client struct {
 	// Its keys are the publishers that are open or still sending.
 	publishers sync.Map
 	// It is nil unless the credentials are from files.
-	renewal *renewal
+	renewal   *renewal
+	queueARNs arnCache
+	// For the warning that the server has no FailMessage.
+	warnOfOldServer sync.Once
 
 	mutex sync.Mutex
 	tls   *tls.Config

@@ -1,4 +1,4 @@
-// This file turns an event's detail into JSON text, and names the part that has no JSON form.
+// This file turns an event's detail or a reminder's body into JSON text, and names the part that has no JSON form.
 
 package bascule
 
@@ -14,28 +14,29 @@ import (
 // This also ends the search in a value that contains itself.
 const pathMaxDepth = 16
 
-func detailText(detail any) (string, error) {
+// jsonText passes text on as it is. Errors call the value by its name.
+func jsonText(name string, value any) (string, error) {
 	var text string
-	switch detail := detail.(type) {
+	switch value := value.(type) {
 	case string:
-		text = detail
+		text = value
 	case []byte:
-		text = string(detail)
+		text = string(value)
 	case json.RawMessage:
-		text = string(detail)
+		text = string(value)
 	default:
 		var encoded strings.Builder
 		encoder := json.NewEncoder(&encoded)
 		// Escapes would count towards the size limit.
 		encoder.SetEscapeHTML(false)
-		if err := encoder.Encode(detail); err != nil {
-			message := fmt.Sprintf("detail%s cannot be written as JSON: %v", faultyPath(reflect.ValueOf(detail), pathMaxDepth), err)
+		if err := encoder.Encode(value); err != nil {
+			message := fmt.Sprintf("%s%s cannot be written as JSON: %v", name, faultyPath(reflect.ValueOf(value), pathMaxDepth), err)
 			return "", &Error{Kind: KindContext, Message: message, cause: err}
 		}
 		text = strings.TrimSuffix(encoded.String(), "\n")
 	}
 	if !utf8.ValidString(text) {
-		return "", unusable("detail", "is not valid UTF-8; convert it, or encode binary data as base64")
+		return "", unusable(name, "is not valid UTF-8; convert it, or encode binary data as base64")
 	}
 	return text, nil
 }

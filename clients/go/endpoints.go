@@ -215,7 +215,7 @@ func (c *Client) acquire(node *node) (*connection, *Error) {
 			grpc.WithTransportCredentials(credentials.NewTLS(c.tls)),
 			grpc.WithConnectParams(grpc.ConnectParams{Backoff: grpcbackoff.DefaultConfig, MinConnectTimeout: connectTimeout}),
 			grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 20 * time.Second, Timeout: 10 * time.Second}),
-			grpc.WithDisableRetry(), grpc.WithNoProxy())
+			grpc.WithUserAgent(userAgent), grpc.WithDisableRetry(), grpc.WithNoProxy())
 		if err != nil {
 			return nil, &Error{Kind: KindContext, Message: fmt.Sprintf("cannot use %s: %v", node.endpoint, err), cause: err}
 		}

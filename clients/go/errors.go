@@ -48,6 +48,8 @@ type Error struct {
 
 	code  codes.Code
 	cause error
+	// The request's field that the server refused, if it named one.
+	field string
 }
 
 func (e *Error) Error() string {
@@ -87,6 +89,7 @@ func fromStatus(endpoint string, s *status.Status, trailers metadata.MD) *Error 
 	switch {
 	case info.GetDomain() == "bascule" && info.GetReason() != "":
 		e = refused(info.GetReason(), s.Message())
+		e.field = info.GetMetadata()["field"]
 	case isTimeout(s.Code()):
 		e.Kind, e.Message = KindDeadline, endpoint+" did not respond in time; the call may have taken effect"
 	default:

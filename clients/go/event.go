@@ -81,7 +81,7 @@ func entryFailure(result *basculev1.PutEventsResultEntry) *Error {
 
 // newEntry refuses what gRPC could not send, because its error would look like an unknown outcome.
 func newEntry(source, detailType string, detail any, options []PutOption) (*basculev1.PutEventsRequestEntry, error) {
-	text, err := detailText(detail)
+	text, err := jsonText("detail", detail)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,7 @@ func TestDetailsBecomeJSON(t *testing.T) {
 		`{ "b": 1 }`:                  json.RawMessage(`{ "b": 1 }`),
 		`{ "c": 1 }`:                  []byte(`{ "c": 1 }`),
 	} {
-		if got, err := detailText(detail); got != want {
+		if got, err := jsonText("detail", detail); got != want {
 			t.Errorf("got %s (%v), want %s", got, err, want)
 		}
 	}

@@ -99,6 +99,14 @@ func (f *feed) take(ctx context.Context, hold time.Duration) (*lease, error) {
 	return taken, nil
 }
 
+// stopExtending also waits for an extension in progress, which would overwrite a delay that is set next.
+func (f *feed) stopExtending(ctx context.Context, taken *lease) {
+	f.mutex.Lock()
+	defer f.mutex.Unlock()
+	f.inbox.forget(taken)
+	f.await(ctx, func() bool { return !taken.changing })
+}
+
 func (f *feed) close() {
 	defer f.end()
 	f.update(func() {

@@ -15,14 +15,14 @@ import (
 
 const longPollMax = 20 * time.Second
 
-var readName = regexp.MustCompile(`^(Describe|Explain|Filter|Get|List|Lookup|Read|Search)[A-Z]`)
+var readName = regexp.MustCompile(`^(Describe|Explain|Filter|Get|List|Lookup|Peek|Read|Search)[A-Z]`)
 
 // A request_id does not make these safe to repeat. A test compares them with the comments in proto/.
 var unprotected = []string{
-	"AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "ImportFindings",
-	"PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents", "RedriveDeadLetterQueue",
-	"RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "StartMessageMoveTask",
-	"TestTarget", "UnblockKey",
+	"AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "FailMessage",
+	"ImportFindings", "PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents",
+	"RedriveDeadLetterQueue", "RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage",
+	"StartMessageMoveTask", "TestTarget", "UnblockKey",
 }
 
 // A repeat of these could succeed without the secret that the first response had.

@@ -85,6 +85,10 @@ func TestOnlyReadsAreRepeatedWithoutAnID(t *testing.T) {
 	}{
 		{"GetEvent", new(basculev1.GetEventRequest), Freely},
 		{"CheckEvent", new(basculev1.CheckEventRequest), Freely},
+		{"PeekMessages", new(basculev1.PeekMessagesRequest), Freely},
+		{"DescribeQueueStatus", new(basculev1.DescribeQueueStatusRequest), Freely},
+		{"GetMetricTotals", new(basculev1.GetMetricTotalsRequest), Freely},
+		{"FailMessage", new(basculev1.FailMessageRequest), IfRefused},
 		{"ReceiveMessage", new(basculev1.ReceiveMessageRequest), IfRefused},
 		{"Listen", nil, IfRefused},
 	} {

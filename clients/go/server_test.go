@@ -13,6 +13,7 @@ import (
 	"time"
 
 	basculev1 "example.com/bascule/v1"
+	"google.golang.org/genproto/googleapis/rpc/errdetails"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -23,16 +24,40 @@ import (
 type server struct {
 	basculev1.UnimplementedEventsServer
 	basculev1.UnimplementedQueuesServer
+	basculev1.UnimplementedSchedulesServer
 	// If set, each put waits until it is closed.
 	gate     chan struct{}
 	mutex    sync.Mutex
 	requests []proto.Message
+	// The calls that use next get these errors in order, and then succeed.
+	script []error
 }
 
 func (s *server) record(request proto.Message) {
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
 	s.requests = append(s.requests, request)
+}
+
+// next records a request, and returns its error from the script.
+func (s *server) next(request proto.Message) (err error) {
+	s.record(request)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if len(s.script) > 0 {
+		err, s.script = s.script[0], s.script[1:]
+	}
+	return err
+}
+
+// refusal is an error as the server sends it.
+func refusal(code codes.Code, reason, field string) error {
+	info := &errdetails.ErrorInfo{Domain: "bascule", Reason: reason, Metadata: map[string]string{"field": field}}
+	s, err := status.New(code, "no").WithDetails(info)
+	if err != nil {
+		return err
+	}
+	return s.Err()
 }
 
 func (s *server) take() []proto.Message {
@@ -83,6 +108,7 @@ func serve(t *testing.T, s *server) *Client {
 	services := grpc.NewServer()
 	basculev1.RegisterEventsServer(services, s)
 	basculev1.RegisterQueuesServer(services, s)
+	basculev1.RegisterSchedulesServer(services, s)
 	listener := httptest.NewUnstartedServer(services)
 	listener.EnableHTTP2 = true
 	listener.StartTLS()

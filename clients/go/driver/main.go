@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"os"
@@ -29,11 +30,20 @@ type request struct {
 	VisibilityTimeout *uint32 `json:"visibility_timeout"`
 	WaitMs            int     `json:"wait_ms"`
 	ReceiptHandle     string  `json:"receipt_handle"`
+	Name, Body        string
+	Reason            string
+	DelayMs           int    `json:"delay_ms"`
+	AtMs              *int64 `json:"at_ms"`
+	Backoff           *struct {
+		InitialMs int `json:"initial_ms"`
+		MaxMs     int `json:"max_ms"`
+	}
 }
 
 type driver struct {
 	client       *bascule.Client
 	subscription *bascule.Subscription
+	received     map[string]*bascule.Message
 	stop         context.CancelFunc
 	consumed     chan error
 	mutex        sync.Mutex
@@ -43,7 +53,27 @@ type driver struct {
 func milliseconds(count int) time.Duration { return time.Duration(count) * time.Millisecond }
 
 func fields(it *basculev1.QueueMessage) object {
-	return object{"body": it.GetBody(), "receipt_handle": it.GetReceiptHandle(), "receive_count": it.GetReceiveCount()}
+	return object{
+		"body": it.Body, "receipt_handle": it.ReceiptHandle, "receive_count": it.ReceiveCount,
+		"event_id": it.EventId, "last_error": it.LastError,
+	}
+}
+
+// firstOutcome is what the handler returns when it gets this body for the first time.
+func firstOutcome(body string) error {
+	var delayMs int
+	if _, err := fmt.Sscanf(body, "retry %d", &delayMs); err == nil {
+		return bascule.RetryAfter(milliseconds(delayMs), errors.New("the message asked for a retry"))
+	}
+	switch body {
+	case "fail":
+		return errors.New("the message asked for a failure")
+	case "fail long":
+		return errors.New(strings.Repeat("😀", 2000))
+	case "give up":
+		return bascule.GiveUp(errors.New("the message asked to give up"))
+	}
+	return nil
 }
 
 func (d *driver) consume(ctx context.Context, r request) {
@@ -52,13 +82,18 @@ func (d *driver) consume(ctx context.Context, r request) {
 		d.handled = append(d.handled, fields(it))
 		d.mutex.Unlock()
 		time.Sleep(milliseconds(r.HandlerMs))
-		if it.Body == "fail" && it.ReceiveCount == 1 {
-			return errors.New("the message asked for a failure")
+		if it.ReceiveCount == 1 {
+			return firstOutcome(it.Body)
 		}
 		return nil
 	}
 	options := bascule.ConsumeOptions{Concurrency: r.Concurrency, MaxExtension: milliseconds(r.MaxExtensionMs), DrainTimeout: milliseconds(r.DrainMs)}
-	d.consumed <- d.client.Consume(ctx, r.Queue, handler, options)
+	if r.Backoff == nil {
+		d.consumed <- d.client.Consume(ctx, r.Queue, handler, options)
+		return
+	}
+	backoff := bascule.Backoff{Initial: milliseconds(r.Backoff.InitialMs), Max: milliseconds(r.Backoff.MaxMs)}
+	d.consumed <- d.client.ConsumeWithBackoff(ctx, r.Queue, handler, options, backoff)
 }
 
 func (d *driver) answer(ctx context.Context, r request) (object, error) {
@@ -82,11 +117,14 @@ func (d *driver) answer(ctx context.Context, r request) (object, error) {
 	case "receive":
 		ctx, cancel := context.WithTimeout(ctx, milliseconds(r.WaitMs))
 		defer cancel()
-		it, err := d.subscription.Receive(ctx)
+		it, err := d.subscription.Next(ctx)
 		if err == context.DeadlineExceeded {
 			return object{"message": nil}, nil
+		} else if err != nil {
+			return nil, err
 		}
-		return object{"message": fields(it)}, err
+		d.received[it.ReceiptHandle] = it
+		return object{"message": fields(it.QueueMessage)}, nil
 	case "consume":
 		ctx, d.stop = context.WithCancel(ctx)
 		d.consumed, d.handled = make(chan error, 1), []object{}
@@ -107,6 +145,18 @@ func (d *driver) answer(ctx context.Context, r request) (object, error) {
 		return settled(d.subscription.Nack(ctx, r.ReceiptHandle, r.Seconds))
 	case "extend":
 		return settled(d.subscription.Extend(ctx, r.ReceiptHandle, r.Seconds))
+	case "retry_after":
+		return settled(d.received[r.ReceiptHandle].RetryAfter(ctx, milliseconds(r.DelayMs), errors.New(r.Reason)))
+	case "give_up":
+		return settled(d.received[r.ReceiptHandle].GiveUp(ctx, errors.New(r.Reason)))
+	case "remind":
+		if r.AtMs != nil {
+			return object{}, d.client.Remind(ctx, r.Queue, r.Name, time.UnixMilli(*r.AtMs), r.Body)
+		}
+		return object{}, d.client.Remind(ctx, r.Queue, r.Name, milliseconds(r.DelayMs), r.Body)
+	case "cancel_reminder":
+		existed, err := d.client.CancelReminder(ctx, r.Queue, r.Name)
+		return object{"existed": existed}, err
 	case "close":
 		d.subscription.Close()
 		return object{}, nil
@@ -152,7 +202,7 @@ func main() {
 		return
 	}
 	defer client.Close()
-	d := driver{client: client}
+	d := driver{client: client, received: map[string]*bascule.Message{}}
 	for requests := json.NewDecoder(os.Stdin); ; {
 		var r request
 		if err := requests.Decode(&r); err == io.EOF {

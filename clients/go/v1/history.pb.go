@@ -121,6 +121,83 @@ func (EventOriginKind) EnumDescriptor() ([]byte, []int) {
 	return file_bascule_v1_history_proto_rawDescGZIP(), []int{0}
 }
 
+// The kinds of step.
+type MessageStepKind int32
+
+const (
+	// Never returned.
+	MessageStepKind_MESSAGE_STEP_KIND_UNSPECIFIED MessageStepKind = 0
+	// A consumer received the message.
+	MessageStepKind_MESSAGE_STEP_KIND_RECEIVED MessageStepKind = 1
+	// A client returned it before any handler saw it, so the receive does not count.
+	MessageStepKind_MESSAGE_STEP_KIND_RETURNED_UNREAD MessageStepKind = 2
+	// A consumer reported that it failed.
+	MessageStepKind_MESSAGE_STEP_KIND_FAILED MessageStepKind = 3
+	// A consumer deleted it.
+	MessageStepKind_MESSAGE_STEP_KIND_DELETED MessageStepKind = 4
+	// Its retention period ended.
+	MessageStepKind_MESSAGE_STEP_KIND_EXPIRED MessageStepKind = 5
+	// Its queue was purged.
+	MessageStepKind_MESSAGE_STEP_KIND_PURGED MessageStepKind = 6
+	// It moved to the dead-letter queue.
+	MessageStepKind_MESSAGE_STEP_KIND_DEAD_LETTERED MessageStepKind = 7
+	// A move task took it out of the dead-letter queue.
+	MessageStepKind_MESSAGE_STEP_KIND_MOVED MessageStepKind = 8
+)
+
+// Enum value maps for MessageStepKind.
+var (
+	MessageStepKind_name = map[int32]string{
+		0: "MESSAGE_STEP_KIND_UNSPECIFIED",
+		1: "MESSAGE_STEP_KIND_RECEIVED",
+		2: "MESSAGE_STEP_KIND_RETURNED_UNREAD",
+		3: "MESSAGE_STEP_KIND_FAILED",
+		4: "MESSAGE_STEP_KIND_DELETED",
+		5: "MESSAGE_STEP_KIND_EXPIRED",
+		6: "MESSAGE_STEP_KIND_PURGED",
+		7: "MESSAGE_STEP_KIND_DEAD_LETTERED",
+		8: "MESSAGE_STEP_KIND_MOVED",
+	}
+	MessageStepKind_value = map[string]int32{
+		"MESSAGE_STEP_KIND_UNSPECIFIED":     0,
+		"MESSAGE_STEP_KIND_RECEIVED":        1,
+		"MESSAGE_STEP_KIND_RETURNED_UNREAD": 2,
+		"MESSAGE_STEP_KIND_FAILED":          3,
+		"MESSAGE_STEP_KIND_DELETED":         4,
+		"MESSAGE_STEP_KIND_EXPIRED":         5,
+		"MESSAGE_STEP_KIND_PURGED":          6,
+		"MESSAGE_STEP_KIND_DEAD_LETTERED":   7,
+		"MESSAGE_STEP_KIND_MOVED":           8,
+	}
+)
+
+func (x MessageStepKind) Enum() *MessageStepKind {
+	p := new(MessageStepKind)
+	*p = x
+	return p
+}
+
+func (x MessageStepKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (MessageStepKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_bascule_v1_history_proto_enumTypes[1].Descriptor()
+}
+
+func (MessageStepKind) Type() protoreflect.EnumType {
+	return &file_bascule_v1_history_proto_enumTypes[1]
+}
+
+func (x MessageStepKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use MessageStepKind.Descriptor instead.
+func (MessageStepKind) EnumDescriptor() ([]byte, []int) {
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{1}
+}
+
 // How an attempt ended. Only the first three count towards the retry policy.
 type DeliveryAttemptResult int32
 
@@ -182,11 +259,11 @@ func (x DeliveryAttemptResult) String() string {
 }
 
 func (DeliveryAttemptResult) Descriptor() protoreflect.EnumDescriptor {
-	return file_bascule_v1_history_proto_enumTypes[1].Descriptor()
+	return file_bascule_v1_history_proto_enumTypes[2].Descriptor()
 }
 
 func (DeliveryAttemptResult) Type() protoreflect.EnumType {
-	return &file_bascule_v1_history_proto_enumTypes[1]
+	return &file_bascule_v1_history_proto_enumTypes[2]
 }
 
 func (x DeliveryAttemptResult) Number() protoreflect.EnumNumber {
@@ -195,7 +272,7 @@ func (x DeliveryAttemptResult) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DeliveryAttemptResult.Descriptor instead.
 func (DeliveryAttemptResult) EnumDescriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{1}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{2}
 }
 
 // What became of an event or of one of its deliveries.
@@ -210,17 +287,17 @@ const (
 	EventOutcome_EVENT_OUTCOME_REFUSED EventOutcome = 2
 	// Only archives matched it.
 	EventOutcome_EVENT_OUTCOME_ARCHIVED EventOutcome = 3
-	// The target accepted it.
+	// The target accepted it. In a built-in queue, its message waits, is being processed, or was deleted.
 	EventOutcome_EVENT_OUTCOME_DELIVERED EventOutcome = 4
 	// It waits, and no attempt has failed.
 	EventOutcome_EVENT_OUTCOME_PENDING EventOutcome = 5
-	// An attempt failed, and it will be tried again.
+	// An attempt or a queue's consumer failed, and it will be tried again.
 	EventOutcome_EVENT_OUTCOME_RETRYING EventOutcome = 6
-	// The rule, target or queue was deleted first.
+	// The rule, target or queue was deleted first, or the queue was purged.
 	EventOutcome_EVENT_OUTCOME_CANCELLED EventOutcome = 7
 	// It failed, and became a dead letter.
 	EventOutcome_EVENT_OUTCOME_DEAD_LETTERED EventOutcome = 8
-	// It is lost: it cannot be decrypted, or the bus had no room for its dead letter.
+	// It is lost: it cannot be decrypted, the bus had no room for its dead letter, or it expired in a queue.
 	EventOutcome_EVENT_OUTCOME_DROPPED EventOutcome = 9
 	// The history does not say. A search cannot ask for this.
 	EventOutcome_EVENT_OUTCOME_UNKNOWN EventOutcome = 10
@@ -271,11 +348,11 @@ func (x EventOutcome) String() string {
 }
 
 func (EventOutcome) Descriptor() protoreflect.EnumDescriptor {
-	return file_bascule_v1_history_proto_enumTypes[2].Descriptor()
+	return file_bascule_v1_history_proto_enumTypes[3].Descriptor()
 }
 
 func (EventOutcome) Type() protoreflect.EnumType {
-	return &file_bascule_v1_history_proto_enumTypes[2]
+	return &file_bascule_v1_history_proto_enumTypes[3]
 }
 
 func (x EventOutcome) Number() protoreflect.EnumNumber {
@@ -284,7 +361,7 @@ func (x EventOutcome) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use EventOutcome.Descriptor instead.
 func (EventOutcome) EnumDescriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{2}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{3}
 }
 
 // Why an event did or did not arrive. docs/reference/event-reasons.md says what to do for each.
@@ -373,7 +450,7 @@ const (
 	DiagnosisReason_DIAGNOSIS_REASON_TARGET_REMOVED DiagnosisReason = 39
 	// The rule was deleted while the event was pending.
 	DiagnosisReason_DIAGNOSIS_REASON_RULE_DELETED DiagnosisReason = 40
-	// The queue was deleted just as the event was to be stored in it.
+	// The queue was deleted before the event was stored in it, or before its message was processed.
 	DiagnosisReason_DIAGNOSIS_REASON_QUEUE_DELETED DiagnosisReason = 41
 	// The delivery has ended, but the history lacks its result.
 	DiagnosisReason_DIAGNOSIS_REASON_RESULT_NOT_RECORDED DiagnosisReason = 42
@@ -387,6 +464,16 @@ const (
 	DiagnosisReason_DIAGNOSIS_REASON_KEY_BLOCKED DiagnosisReason = 46
 	// Someone made the event a dead letter, to free its ordering key.
 	DiagnosisReason_DIAGNOSIS_REASON_GIVEN_UP DiagnosisReason = 47
+	// A consumer of the queue reported an error, and the message will come again.
+	DiagnosisReason_DIAGNOSIS_REASON_HANDLER_FAILED DiagnosisReason = 48
+	// The message was received several times, but not deleted, and no error was reported.
+	DiagnosisReason_DIAGNOSIS_REASON_MESSAGE_NOT_DELETED DiagnosisReason = 49
+	// The consumers failed, and the message moved to the queue's dead-letter queue.
+	DiagnosisReason_DIAGNOSIS_REASON_MESSAGE_DEAD_LETTERED DiagnosisReason = 50
+	// The queue's retention period ended before a consumer deleted the message.
+	DiagnosisReason_DIAGNOSIS_REASON_MESSAGE_EXPIRED DiagnosisReason = 51
+	// The queue was purged before a consumer deleted the message.
+	DiagnosisReason_DIAGNOSIS_REASON_MESSAGE_PURGED DiagnosisReason = 52
 )
 
 // Enum value maps for DiagnosisReason.
@@ -440,56 +527,66 @@ var (
 		45: "DIAGNOSIS_REASON_SOURCE_DEACTIVATED",
 		46: "DIAGNOSIS_REASON_KEY_BLOCKED",
 		47: "DIAGNOSIS_REASON_GIVEN_UP",
+		48: "DIAGNOSIS_REASON_HANDLER_FAILED",
+		49: "DIAGNOSIS_REASON_MESSAGE_NOT_DELETED",
+		50: "DIAGNOSIS_REASON_MESSAGE_DEAD_LETTERED",
+		51: "DIAGNOSIS_REASON_MESSAGE_EXPIRED",
+		52: "DIAGNOSIS_REASON_MESSAGE_PURGED",
 	}
 	DiagnosisReason_value = map[string]int32{
-		"DIAGNOSIS_REASON_UNSPECIFIED":         0,
-		"DIAGNOSIS_REASON_DELIVERED":           1,
-		"DIAGNOSIS_REASON_FORWARDED":           2,
-		"DIAGNOSIS_REASON_NOT_FOUND":           3,
-		"DIAGNOSIS_REASON_HISTORY_INCOMPLETE":  4,
-		"DIAGNOSIS_REASON_PUT_REFUSED":         5,
-		"DIAGNOSIS_REASON_NO_RULE":             6,
-		"DIAGNOSIS_REASON_PATTERN_MISMATCH":    7,
-		"DIAGNOSIS_REASON_OTHER_BUS_MATCHES":   8,
-		"DIAGNOSIS_REASON_RULE_DISABLED":       9,
-		"DIAGNOSIS_REASON_RULE_HAS_NO_TARGET":  10,
-		"DIAGNOSIS_REASON_RULE_CHANGED":        11,
-		"DIAGNOSIS_REASON_RULE_NOT_ADDRESSED":  12,
-		"DIAGNOSIS_REASON_RULE_SKIPS_READS":    13,
-		"DIAGNOSIS_REASON_CONTENT_UNAVAILABLE": 14,
-		"DIAGNOSIS_REASON_IN_PROGRESS":         15,
-		"DIAGNOSIS_REASON_BACKLOG":             16,
-		"DIAGNOSIS_REASON_RATE_LIMITED":        17,
-		"DIAGNOSIS_REASON_TARGET_PAUSED":       18,
-		"DIAGNOSIS_REASON_PERMISSION_DENIED":   19,
-		"DIAGNOSIS_REASON_REGION_ONLY":         20,
-		"DIAGNOSIS_REASON_KEY_UNAVAILABLE":     21,
-		"DIAGNOSIS_REASON_LINK_UNUSABLE":       22,
-		"DIAGNOSIS_REASON_REGION_UNREACHABLE":  23,
-		"DIAGNOSIS_REASON_RETRYING":            24,
-		"DIAGNOSIS_REASON_CIRCUIT_OPEN":        25,
-		"DIAGNOSIS_REASON_QUEUE_FULL":          26,
-		"DIAGNOSIS_REASON_NODE_PROBLEM":        27,
-		"DIAGNOSIS_REASON_NO_LEADER":           28,
-		"DIAGNOSIS_REASON_TARGET_REFUSED":      29,
-		"DIAGNOSIS_REASON_TARGET_MISSING":      30,
-		"DIAGNOSIS_REASON_TRANSFORM_FAILED":    31,
-		"DIAGNOSIS_REASON_REQUEST_INVALID":     32,
-		"DIAGNOSIS_REASON_HOP_LIMIT":           33,
-		"DIAGNOSIS_REASON_REGION_HOP_LIMIT":    34,
-		"DIAGNOSIS_REASON_RETRIES_EXHAUSTED":   35,
-		"DIAGNOSIS_REASON_EVENT_EXPIRED":       36,
-		"DIAGNOSIS_REASON_DEAD_LETTER_DROPPED": 37,
-		"DIAGNOSIS_REASON_UNDECRYPTABLE":       38,
-		"DIAGNOSIS_REASON_TARGET_REMOVED":      39,
-		"DIAGNOSIS_REASON_RULE_DELETED":        40,
-		"DIAGNOSIS_REASON_QUEUE_DELETED":       41,
-		"DIAGNOSIS_REASON_RESULT_NOT_RECORDED": 42,
-		"DIAGNOSIS_REASON_SCHEMA_VIOLATED":     43,
-		"DIAGNOSIS_REASON_QUARANTINED":         44,
-		"DIAGNOSIS_REASON_SOURCE_DEACTIVATED":  45,
-		"DIAGNOSIS_REASON_KEY_BLOCKED":         46,
-		"DIAGNOSIS_REASON_GIVEN_UP":            47,
+		"DIAGNOSIS_REASON_UNSPECIFIED":           0,
+		"DIAGNOSIS_REASON_DELIVERED":             1,
+		"DIAGNOSIS_REASON_FORWARDED":             2,
+		"DIAGNOSIS_REASON_NOT_FOUND":             3,
+		"DIAGNOSIS_REASON_HISTORY_INCOMPLETE":    4,
+		"DIAGNOSIS_REASON_PUT_REFUSED":           5,
+		"DIAGNOSIS_REASON_NO_RULE":               6,
+		"DIAGNOSIS_REASON_PATTERN_MISMATCH":      7,
+		"DIAGNOSIS_REASON_OTHER_BUS_MATCHES":     8,
+		"DIAGNOSIS_REASON_RULE_DISABLED":         9,
+		"DIAGNOSIS_REASON_RULE_HAS_NO_TARGET":    10,
+		"DIAGNOSIS_REASON_RULE_CHANGED":          11,
+		"DIAGNOSIS_REASON_RULE_NOT_ADDRESSED":    12,
+		"DIAGNOSIS_REASON_RULE_SKIPS_READS":      13,
+		"DIAGNOSIS_REASON_CONTENT_UNAVAILABLE":   14,
+		"DIAGNOSIS_REASON_IN_PROGRESS":           15,
+		"DIAGNOSIS_REASON_BACKLOG":               16,
+		"DIAGNOSIS_REASON_RATE_LIMITED":          17,
+		"DIAGNOSIS_REASON_TARGET_PAUSED":         18,
+		"DIAGNOSIS_REASON_PERMISSION_DENIED":     19,
+		"DIAGNOSIS_REASON_REGION_ONLY":           20,
+		"DIAGNOSIS_REASON_KEY_UNAVAILABLE":       21,
+		"DIAGNOSIS_REASON_LINK_UNUSABLE":         22,
+		"DIAGNOSIS_REASON_REGION_UNREACHABLE":    23,
+		"DIAGNOSIS_REASON_RETRYING":              24,
+		"DIAGNOSIS_REASON_CIRCUIT_OPEN":          25,
+		"DIAGNOSIS_REASON_QUEUE_FULL":            26,
+		"DIAGNOSIS_REASON_NODE_PROBLEM":          27,
+		"DIAGNOSIS_REASON_NO_LEADER":             28,
+		"DIAGNOSIS_REASON_TARGET_REFUSED":        29,
+		"DIAGNOSIS_REASON_TARGET_MISSING":        30,
+		"DIAGNOSIS_REASON_TRANSFORM_FAILED":      31,
+		"DIAGNOSIS_REASON_REQUEST_INVALID":       32,
+		"DIAGNOSIS_REASON_HOP_LIMIT":             33,
+		"DIAGNOSIS_REASON_REGION_HOP_LIMIT":      34,
+		"DIAGNOSIS_REASON_RETRIES_EXHAUSTED":     35,
+		"DIAGNOSIS_REASON_EVENT_EXPIRED":         36,
+		"DIAGNOSIS_REASON_DEAD_LETTER_DROPPED":   37,
+		"DIAGNOSIS_REASON_UNDECRYPTABLE":         38,
+		"DIAGNOSIS_REASON_TARGET_REMOVED":        39,
+		"DIAGNOSIS_REASON_RULE_DELETED":          40,
+		"DIAGNOSIS_REASON_QUEUE_DELETED":         41,
+		"DIAGNOSIS_REASON_RESULT_NOT_RECORDED":   42,
+		"DIAGNOSIS_REASON_SCHEMA_VIOLATED":       43,
+		"DIAGNOSIS_REASON_QUARANTINED":           44,
+		"DIAGNOSIS_REASON_SOURCE_DEACTIVATED":    45,
+		"DIAGNOSIS_REASON_KEY_BLOCKED":           46,
+		"DIAGNOSIS_REASON_GIVEN_UP":              47,
+		"DIAGNOSIS_REASON_HANDLER_FAILED":        48,
+		"DIAGNOSIS_REASON_MESSAGE_NOT_DELETED":   49,
+		"DIAGNOSIS_REASON_MESSAGE_DEAD_LETTERED": 50,
+		"DIAGNOSIS_REASON_MESSAGE_EXPIRED":       51,
+		"DIAGNOSIS_REASON_MESSAGE_PURGED":        52,
 	}
 )
 
@@ -504,11 +601,11 @@ func (x DiagnosisReason) String() string {
 }
 
 func (DiagnosisReason) Descriptor() protoreflect.EnumDescriptor {
-	return file_bascule_v1_history_proto_enumTypes[3].Descriptor()
+	return file_bascule_v1_history_proto_enumTypes[4].Descriptor()
 }
 
 func (DiagnosisReason) Type() protoreflect.EnumType {
-	return &file_bascule_v1_history_proto_enumTypes[3]
+	return &file_bascule_v1_history_proto_enumTypes[4]
 }
 
 func (x DiagnosisReason) Number() protoreflect.EnumNumber {
@@ -517,7 +614,7 @@ func (x DiagnosisReason) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use DiagnosisReason.Descriptor instead.
 func (DiagnosisReason) EnumDescriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{3}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{4}
 }
 
 // The event to explain.
@@ -975,8 +1072,12 @@ type ExplainedDelivery struct {
 	ErrorCode string `protobuf:"bytes,9,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`
 	// ARN of the bus in this region to which the event was forwarded. Ask again with it to follow the event.
 	ForwardedToArn string `protobuf:"bytes,10,opt,name=forwarded_to_arn,json=forwardedToArn,proto3" json:"forwarded_to_arn,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// What happened to its message in a built-in queue of the bus's account, oldest first: the first 5 and the last 20.
+	MessageSteps []*MessageStep `protobuf:"bytes,11,rep,name=message_steps,json=messageSteps,proto3" json:"message_steps,omitempty"`
+	// How often its message was received, as far as the history knows.
+	ReceiveCount  uint32 `protobuf:"varint,12,opt,name=receive_count,json=receiveCount,proto3" json:"receive_count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ExplainedDelivery) Reset() {
@@ -1079,6 +1180,121 @@ func (x *ExplainedDelivery) GetForwardedToArn() string {
 	return ""
 }
 
+func (x *ExplainedDelivery) GetMessageSteps() []*MessageStep {
+	if x != nil {
+		return x.MessageSteps
+	}
+	return nil
+}
+
+func (x *ExplainedDelivery) GetReceiveCount() uint32 {
+	if x != nil {
+		return x.ReceiveCount
+	}
+	return 0
+}
+
+// One thing that happened to a message in a queue.
+type MessageStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When it happened.
+	Time *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=time,proto3" json:"time,omitempty"`
+	// What happened.
+	Kind MessageStepKind `protobuf:"varint,2,opt,name=kind,proto3,enum=bascule.v1.MessageStepKind" json:"kind,omitempty"`
+	// The queue that had the message; empty if that queue has been deleted.
+	QueueName string `protobuf:"bytes,3,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
+	// For a receive, the consumer's ARN and address. It needs `bascule:DescribeQueueStatus` on the queue.
+	Consumer string `protobuf:"bytes,4,opt,name=consumer,proto3" json:"consumer,omitempty"`
+	// For a failure, the handler's error. It needs `bascule:GetEvent` on the bus, and the right to receive from the
+	// queue.
+	Error string `protobuf:"bytes,5,opt,name=error,proto3" json:"error,omitempty"`
+	// For a failure, when the message was to come again.
+	RetryTime *timestamppb.Timestamp `protobuf:"bytes,6,opt,name=retry_time,json=retryTime,proto3" json:"retry_time,omitempty"`
+	// For a move, the queue that got the message.
+	DestinationQueueName string `protobuf:"bytes,7,opt,name=destination_queue_name,json=destinationQueueName,proto3" json:"destination_queue_name,omitempty"`
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *MessageStep) Reset() {
+	*x = MessageStep{}
+	mi := &file_bascule_v1_history_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MessageStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MessageStep) ProtoMessage() {}
+
+func (x *MessageStep) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_history_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MessageStep.ProtoReflect.Descriptor instead.
+func (*MessageStep) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *MessageStep) GetTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.Time
+	}
+	return nil
+}
+
+func (x *MessageStep) GetKind() MessageStepKind {
+	if x != nil {
+		return x.Kind
+	}
+	return MessageStepKind_MESSAGE_STEP_KIND_UNSPECIFIED
+}
+
+func (x *MessageStep) GetQueueName() string {
+	if x != nil {
+		return x.QueueName
+	}
+	return ""
+}
+
+func (x *MessageStep) GetConsumer() string {
+	if x != nil {
+		return x.Consumer
+	}
+	return ""
+}
+
+func (x *MessageStep) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *MessageStep) GetRetryTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.RetryTime
+	}
+	return nil
+}
+
+func (x *MessageStep) GetDestinationQueueName() string {
+	if x != nil {
+		return x.DestinationQueueName
+	}
+	return ""
+}
+
 // One attempt to deliver an event.
 type DeliveryAttempt struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1102,7 +1318,7 @@ type DeliveryAttempt struct {
 
 func (x *DeliveryAttempt) Reset() {
 	*x = DeliveryAttempt{}
-	mi := &file_bascule_v1_history_proto_msgTypes[6]
+	mi := &file_bascule_v1_history_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1330,7 @@ func (x *DeliveryAttempt) String() string {
 func (*DeliveryAttempt) ProtoMessage() {}
 
 func (x *DeliveryAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[6]
+	mi := &file_bascule_v1_history_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1343,7 @@ func (x *DeliveryAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeliveryAttempt.ProtoReflect.Descriptor instead.
 func (*DeliveryAttempt) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{6}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DeliveryAttempt) GetNumber() uint32 {
@@ -1199,7 +1415,7 @@ type MissedRule struct {
 
 func (x *MissedRule) Reset() {
 	*x = MissedRule{}
-	mi := &file_bascule_v1_history_proto_msgTypes[7]
+	mi := &file_bascule_v1_history_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1427,7 @@ func (x *MissedRule) String() string {
 func (*MissedRule) ProtoMessage() {}
 
 func (x *MissedRule) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[7]
+	mi := &file_bascule_v1_history_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1440,7 @@ func (x *MissedRule) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MissedRule.ProtoReflect.Descriptor instead.
 func (*MissedRule) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{7}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MissedRule) GetRuleName() string {
@@ -1270,7 +1486,7 @@ type FieldMismatch struct {
 
 func (x *FieldMismatch) Reset() {
 	*x = FieldMismatch{}
-	mi := &file_bascule_v1_history_proto_msgTypes[8]
+	mi := &file_bascule_v1_history_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1282,7 +1498,7 @@ func (x *FieldMismatch) String() string {
 func (*FieldMismatch) ProtoMessage() {}
 
 func (x *FieldMismatch) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[8]
+	mi := &file_bascule_v1_history_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1295,7 +1511,7 @@ func (x *FieldMismatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FieldMismatch.ProtoReflect.Descriptor instead.
 func (*FieldMismatch) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{8}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FieldMismatch) GetPath() string {
@@ -1332,7 +1548,7 @@ type HistoryCoverage struct {
 
 func (x *HistoryCoverage) Reset() {
 	*x = HistoryCoverage{}
-	mi := &file_bascule_v1_history_proto_msgTypes[9]
+	mi := &file_bascule_v1_history_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1344,7 +1560,7 @@ func (x *HistoryCoverage) String() string {
 func (*HistoryCoverage) ProtoMessage() {}
 
 func (x *HistoryCoverage) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[9]
+	mi := &file_bascule_v1_history_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1357,7 +1573,7 @@ func (x *HistoryCoverage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HistoryCoverage.ProtoReflect.Descriptor instead.
 func (*HistoryCoverage) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{9}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HistoryCoverage) GetCompleteSinceTime() *timestamppb.Timestamp {
@@ -1395,6 +1611,8 @@ type SearchEventsRequest struct {
 	EventPattern string `protobuf:"bytes,8,opt,name=event_pattern,json=eventPattern,proto3" json:"event_pattern,omitempty"`
 	// For a group of schedules: only the runs of the schedule with this name.
 	Schedule string `protobuf:"bytes,9,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	// Also returns the start of each event's detail, if the caller has `bascule:GetEvent`.
+	IncludePreview bool `protobuf:"varint,10,opt,name=include_preview,json=includePreview,proto3" json:"include_preview,omitempty"`
 	// Maximum items per page: 1 to 100; 0 means 100.
 	PageSize uint32 `protobuf:"varint,14,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	// The previous response's `next_page_token`, with the same filters; empty for the first page.
@@ -1405,7 +1623,7 @@ type SearchEventsRequest struct {
 
 func (x *SearchEventsRequest) Reset() {
 	*x = SearchEventsRequest{}
-	mi := &file_bascule_v1_history_proto_msgTypes[10]
+	mi := &file_bascule_v1_history_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1635,7 @@ func (x *SearchEventsRequest) String() string {
 func (*SearchEventsRequest) ProtoMessage() {}
 
 func (x *SearchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[10]
+	mi := &file_bascule_v1_history_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1648,7 @@ func (x *SearchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchEventsRequest.ProtoReflect.Descriptor instead.
 func (*SearchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{10}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *SearchEventsRequest) GetEventBusName() string {
@@ -1496,6 +1714,13 @@ func (x *SearchEventsRequest) GetSchedule() string {
 	return ""
 }
 
+func (x *SearchEventsRequest) GetIncludePreview() bool {
+	if x != nil {
+		return x.IncludePreview
+	}
+	return false
+}
+
 func (x *SearchEventsRequest) GetPageSize() uint32 {
 	if x != nil {
 		return x.PageSize
@@ -1528,7 +1753,7 @@ type SearchEventsResponse struct {
 
 func (x *SearchEventsResponse) Reset() {
 	*x = SearchEventsResponse{}
-	mi := &file_bascule_v1_history_proto_msgTypes[11]
+	mi := &file_bascule_v1_history_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1540,7 +1765,7 @@ func (x *SearchEventsResponse) String() string {
 func (*SearchEventsResponse) ProtoMessage() {}
 
 func (x *SearchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[11]
+	mi := &file_bascule_v1_history_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1553,7 +1778,7 @@ func (x *SearchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SearchEventsResponse.ProtoReflect.Descriptor instead.
 func (*SearchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{11}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SearchEventsResponse) GetEvents() []*RecentEvent {
@@ -1602,14 +1827,16 @@ type RecentEvent struct {
 	// Up to 10 of the rules that matched, by name.
 	RuleNames []string `protobuf:"bytes,7,rep,name=rule_names,json=ruleNames,proto3" json:"rule_names,omitempty"`
 	// What a validator of the bus found invalid in it.
-	Violation     string `protobuf:"bytes,8,opt,name=violation,proto3" json:"violation,omitempty"`
+	Violation string `protobuf:"bytes,8,opt,name=violation,proto3" json:"violation,omitempty"`
+	// With `include_preview`, the first 200 characters of its detail; empty if that is withheld or not available.
+	DetailPreview string `protobuf:"bytes,9,opt,name=detail_preview,json=detailPreview,proto3" json:"detail_preview,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RecentEvent) Reset() {
 	*x = RecentEvent{}
-	mi := &file_bascule_v1_history_proto_msgTypes[12]
+	mi := &file_bascule_v1_history_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1848,7 @@ func (x *RecentEvent) String() string {
 func (*RecentEvent) ProtoMessage() {}
 
 func (x *RecentEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_history_proto_msgTypes[12]
+	mi := &file_bascule_v1_history_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1861,7 @@ func (x *RecentEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecentEvent.ProtoReflect.Descriptor instead.
 func (*RecentEvent) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_history_proto_rawDescGZIP(), []int{12}
+	return file_bascule_v1_history_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RecentEvent) GetEventId() string {
@@ -1693,6 +1920,13 @@ func (x *RecentEvent) GetViolation() string {
 	return ""
 }
 
+func (x *RecentEvent) GetDetailPreview() string {
+	if x != nil {
+		return x.DetailPreview
+	}
+	return ""
+}
+
 var File_bascule_v1_history_proto protoreflect.FileDescriptor
 
 const file_bascule_v1_history_proto_rawDesc = "" +
@@ -1735,7 +1969,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\vEventOrigin\x12/\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x1b.bascule.v1.EventOriginKindR\x04kind\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x17\n" +
-	"\acall_id\x18\x03 \x01(\tR\x06callId\"\xd0\x03\n" +
+	"\acall_id\x18\x03 \x01(\tR\x06callId\"\xbf\x04\n" +
 	"\x11ExplainedDelivery\x12\x1b\n" +
 	"\trule_name\x18\x01 \x01(\tR\bruleName\x12\x1b\n" +
 	"\ttarget_id\x18\x02 \x01(\tR\btargetId\x12\x1d\n" +
@@ -1749,7 +1983,19 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\n" +
 	"error_code\x18\t \x01(\tR\terrorCode\x12(\n" +
 	"\x10forwarded_to_arn\x18\n" +
-	" \x01(\tR\x0eforwardedToArn\"\xae\x02\n" +
+	" \x01(\tR\x0eforwardedToArn\x12B\n" +
+	"\rmessage_steps\x18\v \x03(\v2\x17.bascule.v1.MessageStepB\x04\xd8\xc1\x18\x01R\fmessageSteps\x12)\n" +
+	"\rreceive_count\x18\f \x01(\rB\x04\xd8\xc1\x18\x01R\freceiveCount\"\xb5\x02\n" +
+	"\vMessageStep\x12.\n" +
+	"\x04time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04time\x12/\n" +
+	"\x04kind\x18\x02 \x01(\x0e2\x1b.bascule.v1.MessageStepKindR\x04kind\x12\x1d\n" +
+	"\n" +
+	"queue_name\x18\x03 \x01(\tR\tqueueName\x12\x1a\n" +
+	"\bconsumer\x18\x04 \x01(\tR\bconsumer\x12\x19\n" +
+	"\x05error\x18\x05 \x01(\tB\x03\x80\x01\x01R\x05error\x129\n" +
+	"\n" +
+	"retry_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampR\tretryTime\x124\n" +
+	"\x16destination_queue_name\x18\a \x01(\tR\x14destinationQueueName\"\xae\x02\n" +
 	"\x0fDeliveryAttempt\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x129\n" +
 	"\n" +
@@ -1776,7 +2022,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x05found\x18\x03 \x01(\tB\x03\x80\x01\x01R\x05found\"q\n" +
 	"\x0fHistoryCoverage\x12J\n" +
 	"\x13complete_since_time\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x11completeSinceTime\x12\x12\n" +
-	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xac\x04\n" +
+	"\x04gaps\x18\x02 \x03(\tR\x04gaps\"\xdb\x04\n" +
 	"\x13SearchEventsRequest\x12.\n" +
 	"\x0eevent_bus_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\feventBusName\x12 \n" +
 	"\x06source\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\x06source\x12)\n" +
@@ -1788,7 +2034,9 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\bend_time\x18\x06 \x01(\v2\x1a.google.protobuf.TimestampB\x04\xf8\xc1\x18\x01R\aendTime\x12'\n" +
 	"\finvalid_only\x18\a \x01(\bB\x04\xf8\xc1\x18\x01R\vinvalidOnly\x12-\n" +
 	"\revent_pattern\x18\b \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x03R\feventPattern\x12$\n" +
-	"\bschedule\x18\t \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bschedule\x12*\n" +
+	"\bschedule\x18\t \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\bschedule\x12-\n" +
+	"\x0finclude_preview\x18\n" +
+	" \x01(\bB\x04\xf8\xc1\x18\x01R\x0eincludePreview\x12*\n" +
 	"\tpage_size\x18\x0e \x01(\rB\r\xca\xc1\x18\x05Limit\xf8\xc1\x18\x01R\bpageSize\x124\n" +
 	"\n" +
 	"page_token\x18\x0f \x01(\tB\x15\xca\xc1\x18\tNextToken\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xe0\x01\n" +
@@ -1796,7 +2044,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x06events\x18\x01 \x03(\v2\x17.bascule.v1.RecentEventR\x06events\x127\n" +
 	"\bcoverage\x18\x02 \x01(\v2\x1b.bascule.v1.HistoryCoverageR\bcoverage\x12'\n" +
 	"\x0fpattern_applied\x18\x03 \x01(\bR\x0epatternApplied\x125\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xc4\x02\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tB\r\xca\xc1\x18\tNextTokenR\rnextPageToken\"\xf0\x02\n" +
 	"\vRecentEvent\x12\x19\n" +
 	"\bevent_id\x18\x01 \x01(\tR\aeventId\x12?\n" +
 	"\rreceived_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\freceivedTime\x12\x16\n" +
@@ -1807,7 +2055,8 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x06origin\x18\x06 \x01(\v2\x17.bascule.v1.EventOriginR\x06origin\x12\x1d\n" +
 	"\n" +
 	"rule_names\x18\a \x03(\tR\truleNames\x12\x1c\n" +
-	"\tviolation\x18\b \x01(\tR\tviolation*\xb7\x03\n" +
+	"\tviolation\x18\b \x01(\tR\tviolation\x12*\n" +
+	"\x0edetail_preview\x18\t \x01(\tB\x03\x80\x01\x01R\rdetailPreview*\xb7\x03\n" +
 	"\x0fEventOriginKind\x12!\n" +
 	"\x1dEVENT_ORIGIN_KIND_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15EVENT_ORIGIN_KIND_PUT\x10\x01\x12\x1e\n" +
@@ -1823,7 +2072,17 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x12\x1d\n" +
 	"\x19EVENT_ORIGIN_KIND_FINDING\x10\v\x12\x1d\n" +
 	"\x19EVENT_ORIGIN_KIND_RELEASE\x10\f\x12\x1a\n" +
-	"\x16EVENT_ORIGIN_KIND_PIPE\x10\r*\xfc\x02\n" +
+	"\x16EVENT_ORIGIN_KIND_PIPE\x10\r*\xb7\x02\n" +
+	"\x0fMessageStepKind\x12!\n" +
+	"\x1dMESSAGE_STEP_KIND_UNSPECIFIED\x10\x00\x12\x1e\n" +
+	"\x1aMESSAGE_STEP_KIND_RECEIVED\x10\x01\x12%\n" +
+	"!MESSAGE_STEP_KIND_RETURNED_UNREAD\x10\x02\x12\x1c\n" +
+	"\x18MESSAGE_STEP_KIND_FAILED\x10\x03\x12\x1d\n" +
+	"\x19MESSAGE_STEP_KIND_DELETED\x10\x04\x12\x1d\n" +
+	"\x19MESSAGE_STEP_KIND_EXPIRED\x10\x05\x12\x1c\n" +
+	"\x18MESSAGE_STEP_KIND_PURGED\x10\x06\x12#\n" +
+	"\x1fMESSAGE_STEP_KIND_DEAD_LETTERED\x10\a\x12\x1b\n" +
+	"\x17MESSAGE_STEP_KIND_MOVED\x10\b*\xfc\x02\n" +
 	"\x15DeliveryAttemptResult\x12'\n" +
 	"#DELIVERY_ATTEMPT_RESULT_UNSPECIFIED\x10\x00\x12%\n" +
 	"!DELIVERY_ATTEMPT_RESULT_DELIVERED\x10\x01\x12\"\n" +
@@ -1847,7 +2106,7 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x15EVENT_OUTCOME_DROPPED\x10\t\x12\x19\n" +
 	"\x15EVENT_OUTCOME_UNKNOWN\x10\n" +
 	"\x12\x1d\n" +
-	"\x19EVENT_OUTCOME_QUARANTINED\x10\v*\xdf\r\n" +
+	"\x19EVENT_OUTCOME_QUARANTINED\x10\v*\xa5\x0f\n" +
 	"\x0fDiagnosisReason\x12 \n" +
 	"\x1cDIAGNOSIS_REASON_UNSPECIFIED\x10\x00\x12\x1e\n" +
 	"\x1aDIAGNOSIS_REASON_DELIVERED\x10\x01\x12\x1e\n" +
@@ -1897,7 +2156,12 @@ const file_bascule_v1_history_proto_rawDesc = "" +
 	"\x1cDIAGNOSIS_REASON_QUARANTINED\x10,\x12'\n" +
 	"#DIAGNOSIS_REASON_SOURCE_DEACTIVATED\x10-\x12 \n" +
 	"\x1cDIAGNOSIS_REASON_KEY_BLOCKED\x10.\x12\x1d\n" +
-	"\x19DIAGNOSIS_REASON_GIVEN_UP\x10/2\xb4\x01\n" +
+	"\x19DIAGNOSIS_REASON_GIVEN_UP\x10/\x12#\n" +
+	"\x1fDIAGNOSIS_REASON_HANDLER_FAILED\x100\x12(\n" +
+	"$DIAGNOSIS_REASON_MESSAGE_NOT_DELETED\x101\x12*\n" +
+	"&DIAGNOSIS_REASON_MESSAGE_DEAD_LETTERED\x102\x12$\n" +
+	" DIAGNOSIS_REASON_MESSAGE_EXPIRED\x103\x12#\n" +
+	"\x1fDIAGNOSIS_REASON_MESSAGE_PURGED\x1042\xb4\x01\n" +
 	"\fEventHistory\x12Q\n" +
 	"\fExplainEvent\x12\x1f.bascule.v1.ExplainEventRequest\x1a .bascule.v1.ExplainEventResponse\x12Q\n" +
 	"\fSearchEvents\x12\x1f.bascule.v1.SearchEventsRequest\x1a .bascule.v1.SearchEventsResponseb\x06proto3"
@@ -1914,65 +2178,71 @@ func file_bascule_v1_history_proto_rawDescGZIP() []byte {
 	return file_bascule_v1_history_proto_rawDescData
 }
 
-var file_bascule_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_bascule_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_bascule_v1_history_proto_enumTypes = make([]protoimpl.EnumInfo, 5)
+var file_bascule_v1_history_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
 var file_bascule_v1_history_proto_goTypes = []any{
 	(EventOriginKind)(0),          // 0: bascule.v1.EventOriginKind
-	(DeliveryAttemptResult)(0),    // 1: bascule.v1.DeliveryAttemptResult
-	(EventOutcome)(0),             // 2: bascule.v1.EventOutcome
-	(DiagnosisReason)(0),          // 3: bascule.v1.DiagnosisReason
-	(*ExplainEventRequest)(nil),   // 4: bascule.v1.ExplainEventRequest
-	(*ExplainEventResponse)(nil),  // 5: bascule.v1.ExplainEventResponse
-	(*Diagnosis)(nil),             // 6: bascule.v1.Diagnosis
-	(*EventArrival)(nil),          // 7: bascule.v1.EventArrival
-	(*EventOrigin)(nil),           // 8: bascule.v1.EventOrigin
-	(*ExplainedDelivery)(nil),     // 9: bascule.v1.ExplainedDelivery
-	(*DeliveryAttempt)(nil),       // 10: bascule.v1.DeliveryAttempt
-	(*MissedRule)(nil),            // 11: bascule.v1.MissedRule
-	(*FieldMismatch)(nil),         // 12: bascule.v1.FieldMismatch
-	(*HistoryCoverage)(nil),       // 13: bascule.v1.HistoryCoverage
-	(*SearchEventsRequest)(nil),   // 14: bascule.v1.SearchEventsRequest
-	(*SearchEventsResponse)(nil),  // 15: bascule.v1.SearchEventsResponse
-	(*RecentEvent)(nil),           // 16: bascule.v1.RecentEvent
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(MessageStepKind)(0),          // 1: bascule.v1.MessageStepKind
+	(DeliveryAttemptResult)(0),    // 2: bascule.v1.DeliveryAttemptResult
+	(EventOutcome)(0),             // 3: bascule.v1.EventOutcome
+	(DiagnosisReason)(0),          // 4: bascule.v1.DiagnosisReason
+	(*ExplainEventRequest)(nil),   // 5: bascule.v1.ExplainEventRequest
+	(*ExplainEventResponse)(nil),  // 6: bascule.v1.ExplainEventResponse
+	(*Diagnosis)(nil),             // 7: bascule.v1.Diagnosis
+	(*EventArrival)(nil),          // 8: bascule.v1.EventArrival
+	(*EventOrigin)(nil),           // 9: bascule.v1.EventOrigin
+	(*ExplainedDelivery)(nil),     // 10: bascule.v1.ExplainedDelivery
+	(*MessageStep)(nil),           // 11: bascule.v1.MessageStep
+	(*DeliveryAttempt)(nil),       // 12: bascule.v1.DeliveryAttempt
+	(*MissedRule)(nil),            // 13: bascule.v1.MissedRule
+	(*FieldMismatch)(nil),         // 14: bascule.v1.FieldMismatch
+	(*HistoryCoverage)(nil),       // 15: bascule.v1.HistoryCoverage
+	(*SearchEventsRequest)(nil),   // 16: bascule.v1.SearchEventsRequest
+	(*SearchEventsResponse)(nil),  // 17: bascule.v1.SearchEventsResponse
+	(*RecentEvent)(nil),           // 18: bascule.v1.RecentEvent
+	(*timestamppb.Timestamp)(nil), // 19: google.protobuf.Timestamp
 }
 var file_bascule_v1_history_proto_depIdxs = []int32{
-	6,  // 0: bascule.v1.ExplainEventResponse.diagnosis:type_name -> bascule.v1.Diagnosis
-	7,  // 1: bascule.v1.ExplainEventResponse.arrivals:type_name -> bascule.v1.EventArrival
-	11, // 2: bascule.v1.ExplainEventResponse.missed_rules:type_name -> bascule.v1.MissedRule
-	13, // 3: bascule.v1.ExplainEventResponse.coverage:type_name -> bascule.v1.HistoryCoverage
-	2,  // 4: bascule.v1.Diagnosis.outcome:type_name -> bascule.v1.EventOutcome
-	3,  // 5: bascule.v1.Diagnosis.reason:type_name -> bascule.v1.DiagnosisReason
-	17, // 6: bascule.v1.EventArrival.received_time:type_name -> google.protobuf.Timestamp
-	8,  // 7: bascule.v1.EventArrival.origin:type_name -> bascule.v1.EventOrigin
-	9,  // 8: bascule.v1.EventArrival.deliveries:type_name -> bascule.v1.ExplainedDelivery
+	7,  // 0: bascule.v1.ExplainEventResponse.diagnosis:type_name -> bascule.v1.Diagnosis
+	8,  // 1: bascule.v1.ExplainEventResponse.arrivals:type_name -> bascule.v1.EventArrival
+	13, // 2: bascule.v1.ExplainEventResponse.missed_rules:type_name -> bascule.v1.MissedRule
+	15, // 3: bascule.v1.ExplainEventResponse.coverage:type_name -> bascule.v1.HistoryCoverage
+	3,  // 4: bascule.v1.Diagnosis.outcome:type_name -> bascule.v1.EventOutcome
+	4,  // 5: bascule.v1.Diagnosis.reason:type_name -> bascule.v1.DiagnosisReason
+	19, // 6: bascule.v1.EventArrival.received_time:type_name -> google.protobuf.Timestamp
+	9,  // 7: bascule.v1.EventArrival.origin:type_name -> bascule.v1.EventOrigin
+	10, // 8: bascule.v1.EventArrival.deliveries:type_name -> bascule.v1.ExplainedDelivery
 	0,  // 9: bascule.v1.EventOrigin.kind:type_name -> bascule.v1.EventOriginKind
-	6,  // 10: bascule.v1.ExplainedDelivery.diagnosis:type_name -> bascule.v1.Diagnosis
-	10, // 11: bascule.v1.ExplainedDelivery.attempts:type_name -> bascule.v1.DeliveryAttempt
-	17, // 12: bascule.v1.ExplainedDelivery.next_attempt_time:type_name -> google.protobuf.Timestamp
-	17, // 13: bascule.v1.ExplainedDelivery.end_time:type_name -> google.protobuf.Timestamp
-	17, // 14: bascule.v1.DeliveryAttempt.start_time:type_name -> google.protobuf.Timestamp
-	1,  // 15: bascule.v1.DeliveryAttempt.result:type_name -> bascule.v1.DeliveryAttemptResult
-	6,  // 16: bascule.v1.MissedRule.diagnosis:type_name -> bascule.v1.Diagnosis
-	12, // 17: bascule.v1.MissedRule.mismatches:type_name -> bascule.v1.FieldMismatch
-	17, // 18: bascule.v1.HistoryCoverage.complete_since_time:type_name -> google.protobuf.Timestamp
-	2,  // 19: bascule.v1.SearchEventsRequest.outcomes:type_name -> bascule.v1.EventOutcome
-	17, // 20: bascule.v1.SearchEventsRequest.start_time:type_name -> google.protobuf.Timestamp
-	17, // 21: bascule.v1.SearchEventsRequest.end_time:type_name -> google.protobuf.Timestamp
-	16, // 22: bascule.v1.SearchEventsResponse.events:type_name -> bascule.v1.RecentEvent
-	13, // 23: bascule.v1.SearchEventsResponse.coverage:type_name -> bascule.v1.HistoryCoverage
-	17, // 24: bascule.v1.RecentEvent.received_time:type_name -> google.protobuf.Timestamp
-	2,  // 25: bascule.v1.RecentEvent.outcome:type_name -> bascule.v1.EventOutcome
-	8,  // 26: bascule.v1.RecentEvent.origin:type_name -> bascule.v1.EventOrigin
-	4,  // 27: bascule.v1.EventHistory.ExplainEvent:input_type -> bascule.v1.ExplainEventRequest
-	14, // 28: bascule.v1.EventHistory.SearchEvents:input_type -> bascule.v1.SearchEventsRequest
-	5,  // 29: bascule.v1.EventHistory.ExplainEvent:output_type -> bascule.v1.ExplainEventResponse
-	15, // 30: bascule.v1.EventHistory.SearchEvents:output_type -> bascule.v1.SearchEventsResponse
-	29, // [29:31] is the sub-list for method output_type
-	27, // [27:29] is the sub-list for method input_type
-	27, // [27:27] is the sub-list for extension type_name
-	27, // [27:27] is the sub-list for extension extendee
-	0,  // [0:27] is the sub-list for field type_name
+	7,  // 10: bascule.v1.ExplainedDelivery.diagnosis:type_name -> bascule.v1.Diagnosis
+	12, // 11: bascule.v1.ExplainedDelivery.attempts:type_name -> bascule.v1.DeliveryAttempt
+	19, // 12: bascule.v1.ExplainedDelivery.next_attempt_time:type_name -> google.protobuf.Timestamp
+	19, // 13: bascule.v1.ExplainedDelivery.end_time:type_name -> google.protobuf.Timestamp
+	11, // 14: bascule.v1.ExplainedDelivery.message_steps:type_name -> bascule.v1.MessageStep
+	19, // 15: bascule.v1.MessageStep.time:type_name -> google.protobuf.Timestamp
+	1,  // 16: bascule.v1.MessageStep.kind:type_name -> bascule.v1.MessageStepKind
+	19, // 17: bascule.v1.MessageStep.retry_time:type_name -> google.protobuf.Timestamp
+	19, // 18: bascule.v1.DeliveryAttempt.start_time:type_name -> google.protobuf.Timestamp
+	2,  // 19: bascule.v1.DeliveryAttempt.result:type_name -> bascule.v1.DeliveryAttemptResult
+	7,  // 20: bascule.v1.MissedRule.diagnosis:type_name -> bascule.v1.Diagnosis
+	14, // 21: bascule.v1.MissedRule.mismatches:type_name -> bascule.v1.FieldMismatch
+	19, // 22: bascule.v1.HistoryCoverage.complete_since_time:type_name -> google.protobuf.Timestamp
+	3,  // 23: bascule.v1.SearchEventsRequest.outcomes:type_name -> bascule.v1.EventOutcome
+	19, // 24: bascule.v1.SearchEventsRequest.start_time:type_name -> google.protobuf.Timestamp
+	19, // 25: bascule.v1.SearchEventsRequest.end_time:type_name -> google.protobuf.Timestamp
+	18, // 26: bascule.v1.SearchEventsResponse.events:type_name -> bascule.v1.RecentEvent
+	15, // 27: bascule.v1.SearchEventsResponse.coverage:type_name -> bascule.v1.HistoryCoverage
+	19, // 28: bascule.v1.RecentEvent.received_time:type_name -> google.protobuf.Timestamp
+	3,  // 29: bascule.v1.RecentEvent.outcome:type_name -> bascule.v1.EventOutcome
+	9,  // 30: bascule.v1.RecentEvent.origin:type_name -> bascule.v1.EventOrigin
+	5,  // 31: bascule.v1.EventHistory.ExplainEvent:input_type -> bascule.v1.ExplainEventRequest
+	16, // 32: bascule.v1.EventHistory.SearchEvents:input_type -> bascule.v1.SearchEventsRequest
+	6,  // 33: bascule.v1.EventHistory.ExplainEvent:output_type -> bascule.v1.ExplainEventResponse
+	17, // 34: bascule.v1.EventHistory.SearchEvents:output_type -> bascule.v1.SearchEventsResponse
+	33, // [33:35] is the sub-list for method output_type
+	31, // [31:33] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_history_proto_init() }
@@ -1988,8 +2258,8 @@ func file_bascule_v1_history_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_v1_history_proto_rawDesc), len(file_bascule_v1_history_proto_rawDesc)),
-			NumEnums:      4,
-			NumMessages:   13,
+			NumEnums:      5,
+			NumMessages:   14,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -40,6 +40,10 @@ const (
 	Statistic_STATISTIC_MAXIMUM Statistic = 4
 	// The number of measurements.
 	Statistic_STATISTIC_SAMPLE_COUNT Statistic = 5
+	// The median. Only `IngestionToInvocationSuccessLatency` has percentiles. They are estimates, within about 20 %.
+	Statistic_STATISTIC_P50 Statistic = 6
+	// The 99th percentile.
+	Statistic_STATISTIC_P99 Statistic = 7
 )
 
 // Enum value maps for Statistic.
@@ -51,6 +55,8 @@ var (
 		3: "STATISTIC_MINIMUM",
 		4: "STATISTIC_MAXIMUM",
 		5: "STATISTIC_SAMPLE_COUNT",
+		6: "STATISTIC_P50",
+		7: "STATISTIC_P99",
 	}
 	Statistic_value = map[string]int32{
 		"STATISTIC_UNSPECIFIED":  0,
@@ -59,6 +65,8 @@ var (
 		"STATISTIC_MINIMUM":      3,
 		"STATISTIC_MAXIMUM":      4,
 		"STATISTIC_SAMPLE_COUNT": 5,
+		"STATISTIC_P50":          6,
+		"STATISTIC_P99":          7,
 	}
 )
 
@@ -603,6 +611,198 @@ func (x *Datapoint) GetValue() float64 {
 	return 0
 }
 
+// Selects the totals to return.
+type GetMetricTotalsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Names of 1 to 16 metrics, ignoring case. Each must be a count or a backlog. Required.
+	MetricNames []string `protobuf:"bytes,1,rep,name=metric_names,json=metricNames,proto3" json:"metric_names,omitempty"`
+	// How far back to count, in seconds: a multiple of 10, at most 900. 0 means 60.
+	WindowSeconds uint32 `protobuf:"varint,2,opt,name=window_seconds,json=windowSeconds,proto3" json:"window_seconds,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetMetricTotalsRequest) Reset() {
+	*x = GetMetricTotalsRequest{}
+	mi := &file_bascule_v1_metrics_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetMetricTotalsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetMetricTotalsRequest) ProtoMessage() {}
+
+func (x *GetMetricTotalsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_metrics_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetMetricTotalsRequest.ProtoReflect.Descriptor instead.
+func (*GetMetricTotalsRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_metrics_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *GetMetricTotalsRequest) GetMetricNames() []string {
+	if x != nil {
+		return x.MetricNames
+	}
+	return nil
+}
+
+func (x *GetMetricTotalsRequest) GetWindowSeconds() uint32 {
+	if x != nil {
+		return x.WindowSeconds
+	}
+	return 0
+}
+
+// The totals of the buses, rules and queues that have any.
+type GetMetricTotalsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Buses, then rules, then queues.
+	Totals []*MetricTotals `protobuf:"bytes,1,rep,name=totals,proto3" json:"totals,omitempty"`
+	// How long the counted time is, in seconds. It includes the current period, so it exceeds the window by up to 10.
+	Seconds float64 `protobuf:"fixed64,2,opt,name=seconds,proto3" json:"seconds,omitempty"`
+	// What the totals lack, such as the counts of a node that did not answer.
+	Notes         []string `protobuf:"bytes,3,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetMetricTotalsResponse) Reset() {
+	*x = GetMetricTotalsResponse{}
+	mi := &file_bascule_v1_metrics_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetMetricTotalsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetMetricTotalsResponse) ProtoMessage() {}
+
+func (x *GetMetricTotalsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_metrics_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetMetricTotalsResponse.ProtoReflect.Descriptor instead.
+func (*GetMetricTotalsResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_metrics_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *GetMetricTotalsResponse) GetTotals() []*MetricTotals {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+func (x *GetMetricTotalsResponse) GetSeconds() float64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+func (x *GetMetricTotalsResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// The totals of one bus, rule or queue.
+type MetricTotals struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name of the bus, also for a rule.
+	EventBusName string `protobuf:"bytes,1,opt,name=event_bus_name,json=eventBusName,proto3" json:"event_bus_name,omitempty"`
+	// Name of the rule.
+	Rule string `protobuf:"bytes,2,opt,name=rule,proto3" json:"rule,omitempty"`
+	// Name of the queue.
+	QueueName string `protobuf:"bytes,3,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
+	// By the name of the metric: the sum of a count, or the latest sample of a backlog. Zeros are left out.
+	Values        map[string]uint64 `protobuf:"bytes,4,rep,name=values,proto3" json:"values,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MetricTotals) Reset() {
+	*x = MetricTotals{}
+	mi := &file_bascule_v1_metrics_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MetricTotals) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MetricTotals) ProtoMessage() {}
+
+func (x *MetricTotals) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_metrics_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MetricTotals.ProtoReflect.Descriptor instead.
+func (*MetricTotals) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_metrics_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *MetricTotals) GetEventBusName() string {
+	if x != nil {
+		return x.EventBusName
+	}
+	return ""
+}
+
+func (x *MetricTotals) GetRule() string {
+	if x != nil {
+		return x.Rule
+	}
+	return ""
+}
+
+func (x *MetricTotals) GetQueueName() string {
+	if x != nil {
+		return x.QueueName
+	}
+	return ""
+}
+
+func (x *MetricTotals) GetValues() map[string]uint64 {
+	if x != nil {
+		return x.Values
+	}
+	return nil
+}
+
 var File_bascule_v1_metrics_proto protoreflect.FileDescriptor
 
 const file_bascule_v1_metrics_proto_rawDesc = "" +
@@ -654,17 +854,36 @@ const file_bascule_v1_metrics_proto_rawDesc = "" +
 	"is_partial\x18\x05 \x01(\bR\tisPartial\"[\n" +
 	"\tDatapoint\x128\n" +
 	"\ttimestamp\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\ttimestamp\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x01R\x05value*\x9a\x01\n" +
+	"\x05value\x18\x02 \x01(\x01R\x05value\"r\n" +
+	"\x16GetMetricTotalsRequest\x12+\n" +
+	"\fmetric_names\x18\x01 \x03(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\vmetricNames\x12+\n" +
+	"\x0ewindow_seconds\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\rwindowSeconds\"{\n" +
+	"\x17GetMetricTotalsResponse\x120\n" +
+	"\x06totals\x18\x01 \x03(\v2\x18.bascule.v1.MetricTotalsR\x06totals\x12\x18\n" +
+	"\aseconds\x18\x02 \x01(\x01R\aseconds\x12\x14\n" +
+	"\x05notes\x18\x03 \x03(\tR\x05notes\"\xe0\x01\n" +
+	"\fMetricTotals\x12$\n" +
+	"\x0eevent_bus_name\x18\x01 \x01(\tR\feventBusName\x12\x12\n" +
+	"\x04rule\x18\x02 \x01(\tR\x04rule\x12\x1d\n" +
+	"\n" +
+	"queue_name\x18\x03 \x01(\tR\tqueueName\x12<\n" +
+	"\x06values\x18\x04 \x03(\v2$.bascule.v1.MetricTotals.ValuesEntryR\x06values\x1a9\n" +
+	"\vValuesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01*\xc0\x01\n" +
 	"\tStatistic\x12\x19\n" +
 	"\x15STATISTIC_UNSPECIFIED\x10\x00\x12\x11\n" +
 	"\rSTATISTIC_SUM\x10\x01\x12\x15\n" +
 	"\x11STATISTIC_AVERAGE\x10\x02\x12\x15\n" +
 	"\x11STATISTIC_MINIMUM\x10\x03\x12\x15\n" +
 	"\x11STATISTIC_MAXIMUM\x10\x04\x12\x1a\n" +
-	"\x16STATISTIC_SAMPLE_COUNT\x10\x052\xaf\x01\n" +
+	"\x16STATISTIC_SAMPLE_COUNT\x10\x05\x12\x11\n" +
+	"\rSTATISTIC_P50\x10\x06\x12\x11\n" +
+	"\rSTATISTIC_P99\x10\a2\x8b\x02\n" +
 	"\aMetrics\x12N\n" +
 	"\vListMetrics\x12\x1e.bascule.v1.ListMetricsRequest\x1a\x1f.bascule.v1.ListMetricsResponse\x12T\n" +
-	"\rGetMetricData\x12 .bascule.v1.GetMetricDataRequest\x1a!.bascule.v1.GetMetricDataResponseb\x06proto3"
+	"\rGetMetricData\x12 .bascule.v1.GetMetricDataRequest\x1a!.bascule.v1.GetMetricDataResponse\x12Z\n" +
+	"\x0fGetMetricTotals\x12\".bascule.v1.GetMetricTotalsRequest\x1a#.bascule.v1.GetMetricTotalsResponseb\x06proto3"
 
 var (
 	file_bascule_v1_metrics_proto_rawDescOnce sync.Once
@@ -679,37 +898,45 @@ func file_bascule_v1_metrics_proto_rawDescGZIP() []byte {
 }
 
 var file_bascule_v1_metrics_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_bascule_v1_metrics_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_bascule_v1_metrics_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_bascule_v1_metrics_proto_goTypes = []any{
-	(Statistic)(0),                // 0: bascule.v1.Statistic
-	(*ListMetricsRequest)(nil),    // 1: bascule.v1.ListMetricsRequest
-	(*ListMetricsResponse)(nil),   // 2: bascule.v1.ListMetricsResponse
-	(*MetricDescription)(nil),     // 3: bascule.v1.MetricDescription
-	(*GetMetricDataRequest)(nil),  // 4: bascule.v1.GetMetricDataRequest
-	(*GetMetricDataResponse)(nil), // 5: bascule.v1.GetMetricDataResponse
-	(*MetricDataResult)(nil),      // 6: bascule.v1.MetricDataResult
-	(*Datapoint)(nil),             // 7: bascule.v1.Datapoint
-	(*timestamppb.Timestamp)(nil), // 8: google.protobuf.Timestamp
+	(Statistic)(0),                  // 0: bascule.v1.Statistic
+	(*ListMetricsRequest)(nil),      // 1: bascule.v1.ListMetricsRequest
+	(*ListMetricsResponse)(nil),     // 2: bascule.v1.ListMetricsResponse
+	(*MetricDescription)(nil),       // 3: bascule.v1.MetricDescription
+	(*GetMetricDataRequest)(nil),    // 4: bascule.v1.GetMetricDataRequest
+	(*GetMetricDataResponse)(nil),   // 5: bascule.v1.GetMetricDataResponse
+	(*MetricDataResult)(nil),        // 6: bascule.v1.MetricDataResult
+	(*Datapoint)(nil),               // 7: bascule.v1.Datapoint
+	(*GetMetricTotalsRequest)(nil),  // 8: bascule.v1.GetMetricTotalsRequest
+	(*GetMetricTotalsResponse)(nil), // 9: bascule.v1.GetMetricTotalsResponse
+	(*MetricTotals)(nil),            // 10: bascule.v1.MetricTotals
+	nil,                             // 11: bascule.v1.MetricTotals.ValuesEntry
+	(*timestamppb.Timestamp)(nil),   // 12: google.protobuf.Timestamp
 }
 var file_bascule_v1_metrics_proto_depIdxs = []int32{
 	3,  // 0: bascule.v1.ListMetricsResponse.metrics:type_name -> bascule.v1.MetricDescription
 	0,  // 1: bascule.v1.MetricDescription.statistics:type_name -> bascule.v1.Statistic
 	0,  // 2: bascule.v1.GetMetricDataRequest.statistic:type_name -> bascule.v1.Statistic
-	8,  // 3: bascule.v1.GetMetricDataRequest.start_time:type_name -> google.protobuf.Timestamp
-	8,  // 4: bascule.v1.GetMetricDataRequest.end_time:type_name -> google.protobuf.Timestamp
+	12, // 3: bascule.v1.GetMetricDataRequest.start_time:type_name -> google.protobuf.Timestamp
+	12, // 4: bascule.v1.GetMetricDataRequest.end_time:type_name -> google.protobuf.Timestamp
 	6,  // 5: bascule.v1.GetMetricDataResponse.results:type_name -> bascule.v1.MetricDataResult
 	0,  // 6: bascule.v1.MetricDataResult.statistic:type_name -> bascule.v1.Statistic
 	7,  // 7: bascule.v1.MetricDataResult.datapoints:type_name -> bascule.v1.Datapoint
-	8,  // 8: bascule.v1.Datapoint.timestamp:type_name -> google.protobuf.Timestamp
-	1,  // 9: bascule.v1.Metrics.ListMetrics:input_type -> bascule.v1.ListMetricsRequest
-	4,  // 10: bascule.v1.Metrics.GetMetricData:input_type -> bascule.v1.GetMetricDataRequest
-	2,  // 11: bascule.v1.Metrics.ListMetrics:output_type -> bascule.v1.ListMetricsResponse
-	5,  // 12: bascule.v1.Metrics.GetMetricData:output_type -> bascule.v1.GetMetricDataResponse
-	11, // [11:13] is the sub-list for method output_type
-	9,  // [9:11] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	12, // 8: bascule.v1.Datapoint.timestamp:type_name -> google.protobuf.Timestamp
+	10, // 9: bascule.v1.GetMetricTotalsResponse.totals:type_name -> bascule.v1.MetricTotals
+	11, // 10: bascule.v1.MetricTotals.values:type_name -> bascule.v1.MetricTotals.ValuesEntry
+	1,  // 11: bascule.v1.Metrics.ListMetrics:input_type -> bascule.v1.ListMetricsRequest
+	4,  // 12: bascule.v1.Metrics.GetMetricData:input_type -> bascule.v1.GetMetricDataRequest
+	8,  // 13: bascule.v1.Metrics.GetMetricTotals:input_type -> bascule.v1.GetMetricTotalsRequest
+	2,  // 14: bascule.v1.Metrics.ListMetrics:output_type -> bascule.v1.ListMetricsResponse
+	5,  // 15: bascule.v1.Metrics.GetMetricData:output_type -> bascule.v1.GetMetricDataResponse
+	9,  // 16: bascule.v1.Metrics.GetMetricTotals:output_type -> bascule.v1.GetMetricTotalsResponse
+	14, // [14:17] is the sub-list for method output_type
+	11, // [11:14] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_metrics_proto_init() }
@@ -725,7 +952,7 @@ func file_bascule_v1_metrics_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_v1_metrics_proto_rawDesc), len(file_bascule_v1_metrics_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   7,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,8 +21,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Metrics_ListMetrics_FullMethodName   = "/bascule.v1.Metrics/ListMetrics"
-	Metrics_GetMetricData_FullMethodName = "/bascule.v1.Metrics/GetMetricData"
+	Metrics_ListMetrics_FullMethodName     = "/bascule.v1.Metrics/ListMetrics"
+	Metrics_GetMetricData_FullMethodName   = "/bascule.v1.Metrics/GetMetricData"
+	Metrics_GetMetricTotals_FullMethodName = "/bascule.v1.Metrics/GetMetricTotals"
 )
 
 // MetricsClient is the client API for Metrics service.
@@ -43,7 +44,7 @@ const (
 // gets zeros for buses and rules without events, so that `increase` sees the first failure. A scrape lists at most
 // 1,000 queues: from each account in turn, those with the oldest messages. Latencies are in milliseconds here and in
 // seconds in Prometheus, where only `bascule_bus_success_latency_seconds` has buckets. Without the reserved parts, a
-// scrape has at most 69,000 samples of these metrics.
+// scrape has at most 70,000 samples of these metrics.
 type MetricsClient interface {
 	// Lists the names of the metrics, which are the same in every account.
 	ListMetrics(ctx context.Context, in *ListMetricsRequest, opts ...grpc.CallOption) (*ListMetricsResponse, error)
@@ -67,6 +68,9 @@ type MetricsClient interface {
 	// no backlog, a node holds at least 15 minutes of 10-second periods, 3 hours of minutes and 14 days of hours. An
 	// account beyond its reserved part can get less.
 	GetMetricData(ctx context.Context, in *GetMetricDataRequest, opts ...grpc.CallOption) (*GetMetricDataResponse, error)
+	// Returns recent totals for all buses, rules and queues of the account at once. The action is `bascule:GetMetricData`
+	// on `*`. Resources on which that action is denied are left out.
+	GetMetricTotals(ctx context.Context, in *GetMetricTotalsRequest, opts ...grpc.CallOption) (*GetMetricTotalsResponse, error)
 }
 
 type metricsClient struct {
@@ -97,6 +101,16 @@ func (c *metricsClient) GetMetricData(ctx context.Context, in *GetMetricDataRequ
 	return out, nil
 }
 
+func (c *metricsClient) GetMetricTotals(ctx context.Context, in *GetMetricTotalsRequest, opts ...grpc.CallOption) (*GetMetricTotalsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetMetricTotalsResponse)
+	err := c.cc.Invoke(ctx, Metrics_GetMetricTotals_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // MetricsServer is the server API for Metrics service.
 // All implementations must embed UnimplementedMetricsServer
 // for forward compatibility.
@@ -115,7 +129,7 @@ func (c *metricsClient) GetMetricData(ctx context.Context, in *GetMetricDataRequ
 // gets zeros for buses and rules without events, so that `increase` sees the first failure. A scrape lists at most
 // 1,000 queues: from each account in turn, those with the oldest messages. Latencies are in milliseconds here and in
 // seconds in Prometheus, where only `bascule_bus_success_latency_seconds` has buckets. Without the reserved parts, a
-// scrape has at most 69,000 samples of these metrics.
+// scrape has at most 70,000 samples of these metrics.
 type MetricsServer interface {
 	// Lists the names of the metrics, which are the same in every account.
 	ListMetrics(context.Context, *ListMetricsRequest) (*ListMetricsResponse, error)
@@ -139,6 +153,9 @@ type MetricsServer interface {
 	// no backlog, a node holds at least 15 minutes of 10-second periods, 3 hours of minutes and 14 days of hours. An
 	// account beyond its reserved part can get less.
 	GetMetricData(context.Context, *GetMetricDataRequest) (*GetMetricDataResponse, error)
+	// Returns recent totals for all buses, rules and queues of the account at once. The action is `bascule:GetMetricData`
+	// on `*`. Resources on which that action is denied are left out.
+	GetMetricTotals(context.Context, *GetMetricTotalsRequest) (*GetMetricTotalsResponse, error)
 	mustEmbedUnimplementedMetricsServer()
 }
 
@@ -154,6 +171,9 @@ func (UnimplementedMetricsServer) ListMetrics(context.Context, *ListMetricsReque
 }
 func (UnimplementedMetricsServer) GetMetricData(context.Context, *GetMetricDataRequest) (*GetMetricDataResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetMetricData not implemented")
+}
+func (UnimplementedMetricsServer) GetMetricTotals(context.Context, *GetMetricTotalsRequest) (*GetMetricTotalsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetMetricTotals not implemented")
 }
 func (UnimplementedMetricsServer) mustEmbedUnimplementedMetricsServer() {}
 func (UnimplementedMetricsServer) testEmbeddedByValue()                 {}
@@ -212,6 +232,24 @@ func _Metrics_GetMetricData_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Metrics_GetMetricTotals_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetMetricTotalsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetricsServer).GetMetricTotals(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Metrics_GetMetricTotals_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetricsServer).GetMetricTotals(ctx, req.(*GetMetricTotalsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Metrics_ServiceDesc is the grpc.ServiceDesc for Metrics service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -226,6 +264,10 @@ var Metrics_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetMetricData",
 			Handler:    _Metrics_GetMetricData_Handler,
+		},
+		{
+			MethodName: "GetMetricTotals",
+			Handler:    _Metrics_GetMetricTotals_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

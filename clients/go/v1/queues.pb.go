@@ -24,6 +24,95 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// What is wrong with a queue. Later versions may add problems.
+type QueueProblem int32
+
+const (
+	// Never returned.
+	QueueProblem_QUEUE_PROBLEM_UNSPECIFIED QueueProblem = 0
+	// None was found.
+	QueueProblem_QUEUE_PROBLEM_NONE QueueProblem = 1
+	// The queue was not checked: the caller lacks the permission, or a part of the cluster did not answer.
+	QueueProblem_QUEUE_PROBLEM_UNKNOWN QueueProblem = 2
+	// It is a dead-letter queue, and has messages.
+	QueueProblem_QUEUE_PROBLEM_DEAD_LETTERS QueueProblem = 3
+	// Messages wait, and no consumer is active.
+	QueueProblem_QUEUE_PROBLEM_NO_CONSUMER QueueProblem = 4
+	// Consumers report errors.
+	QueueProblem_QUEUE_PROBLEM_HANDLER_FAILING QueueProblem = 5
+	// A consumer may receive messages, but not delete them.
+	QueueProblem_QUEUE_PROBLEM_DELETE_DENIED QueueProblem = 6
+	// Messages come again without a reported error, because their visibility timeout ended.
+	QueueProblem_QUEUE_PROBLEM_NOT_DELETED QueueProblem = 7
+	// Consumers hold messages, and have finished none for a minute.
+	QueueProblem_QUEUE_PROBLEM_CONSUMERS_STUCK QueueProblem = 8
+	// Consumers work, but messages wait for over a minute.
+	QueueProblem_QUEUE_PROBLEM_CONSUMERS_SLOW QueueProblem = 9
+	// The messages cannot be decrypted for a consumer.
+	QueueProblem_QUEUE_PROBLEM_KEY_UNAVAILABLE QueueProblem = 10
+	// The queue is at its size limit.
+	QueueProblem_QUEUE_PROBLEM_FULL QueueProblem = 11
+)
+
+// Enum value maps for QueueProblem.
+var (
+	QueueProblem_name = map[int32]string{
+		0:  "QUEUE_PROBLEM_UNSPECIFIED",
+		1:  "QUEUE_PROBLEM_NONE",
+		2:  "QUEUE_PROBLEM_UNKNOWN",
+		3:  "QUEUE_PROBLEM_DEAD_LETTERS",
+		4:  "QUEUE_PROBLEM_NO_CONSUMER",
+		5:  "QUEUE_PROBLEM_HANDLER_FAILING",
+		6:  "QUEUE_PROBLEM_DELETE_DENIED",
+		7:  "QUEUE_PROBLEM_NOT_DELETED",
+		8:  "QUEUE_PROBLEM_CONSUMERS_STUCK",
+		9:  "QUEUE_PROBLEM_CONSUMERS_SLOW",
+		10: "QUEUE_PROBLEM_KEY_UNAVAILABLE",
+		11: "QUEUE_PROBLEM_FULL",
+	}
+	QueueProblem_value = map[string]int32{
+		"QUEUE_PROBLEM_UNSPECIFIED":     0,
+		"QUEUE_PROBLEM_NONE":            1,
+		"QUEUE_PROBLEM_UNKNOWN":         2,
+		"QUEUE_PROBLEM_DEAD_LETTERS":    3,
+		"QUEUE_PROBLEM_NO_CONSUMER":     4,
+		"QUEUE_PROBLEM_HANDLER_FAILING": 5,
+		"QUEUE_PROBLEM_DELETE_DENIED":   6,
+		"QUEUE_PROBLEM_NOT_DELETED":     7,
+		"QUEUE_PROBLEM_CONSUMERS_STUCK": 8,
+		"QUEUE_PROBLEM_CONSUMERS_SLOW":  9,
+		"QUEUE_PROBLEM_KEY_UNAVAILABLE": 10,
+		"QUEUE_PROBLEM_FULL":            11,
+	}
+)
+
+func (x QueueProblem) Enum() *QueueProblem {
+	p := new(QueueProblem)
+	*p = x
+	return p
+}
+
+func (x QueueProblem) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (QueueProblem) Descriptor() protoreflect.EnumDescriptor {
+	return file_bascule_v1_queues_proto_enumTypes[0].Descriptor()
+}
+
+func (QueueProblem) Type() protoreflect.EnumType {
+	return &file_bascule_v1_queues_proto_enumTypes[0]
+}
+
+func (x QueueProblem) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use QueueProblem.Descriptor instead.
+func (QueueProblem) EnumDescriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{0}
+}
+
 // The state of a subscription.
 type SubscriptionState int32
 
@@ -86,11 +175,11 @@ func (x SubscriptionState) String() string {
 }
 
 func (SubscriptionState) Descriptor() protoreflect.EnumDescriptor {
-	return file_bascule_v1_queues_proto_enumTypes[0].Descriptor()
+	return file_bascule_v1_queues_proto_enumTypes[1].Descriptor()
 }
 
 func (SubscriptionState) Type() protoreflect.EnumType {
-	return &file_bascule_v1_queues_proto_enumTypes[0]
+	return &file_bascule_v1_queues_proto_enumTypes[1]
 }
 
 func (x SubscriptionState) Number() protoreflect.EnumNumber {
@@ -99,7 +188,7 @@ func (x SubscriptionState) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SubscriptionState.Descriptor instead.
 func (SubscriptionState) EnumDescriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{0}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{1}
 }
 
 // The state of a move task.
@@ -151,11 +240,11 @@ func (x MoveTaskStatus) String() string {
 }
 
 func (MoveTaskStatus) Descriptor() protoreflect.EnumDescriptor {
-	return file_bascule_v1_queues_proto_enumTypes[1].Descriptor()
+	return file_bascule_v1_queues_proto_enumTypes[2].Descriptor()
 }
 
 func (MoveTaskStatus) Type() protoreflect.EnumType {
-	return &file_bascule_v1_queues_proto_enumTypes[1]
+	return &file_bascule_v1_queues_proto_enumTypes[2]
 }
 
 func (x MoveTaskStatus) Number() protoreflect.EnumNumber {
@@ -164,7 +253,7 @@ func (x MoveTaskStatus) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use MoveTaskStatus.Descriptor instead.
 func (MoveTaskStatus) EnumDescriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{1}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{2}
 }
 
 // One queue.
@@ -1728,6 +1817,8 @@ type ListQueuesRequest struct {
 	NamePrefix string `protobuf:"bytes,1,opt,name=name_prefix,json=namePrefix,proto3" json:"name_prefix,omitempty"`
 	// Also counts the messages of each queue, which needs `sqs:GetQueueAttributes` on it.
 	IncludeCounts bool `protobuf:"varint,2,opt,name=include_counts,json=includeCounts,proto3" json:"include_counts,omitempty"`
+	// Also returns the counts and the status of each queue. The status needs `bascule:DescribeQueueStatus` on it.
+	IncludeStatus bool `protobuf:"varint,3,opt,name=include_status,json=includeStatus,proto3" json:"include_status,omitempty"`
 	// Reads from this node's local view, which may be up to 10 seconds old, without confirming it with a majority.
 	AllowStale bool `protobuf:"varint,13,opt,name=allow_stale,json=allowStale,proto3" json:"allow_stale,omitempty"`
 	// Maximum items per page: 1 to 100; 0 means 100.
@@ -1782,6 +1873,13 @@ func (x *ListQueuesRequest) GetIncludeCounts() bool {
 	return false
 }
 
+func (x *ListQueuesRequest) GetIncludeStatus() bool {
+	if x != nil {
+		return x.IncludeStatus
+	}
+	return false
+}
+
 func (x *ListQueuesRequest) GetAllowStale() bool {
 	if x != nil {
 		return x.AllowStale
@@ -1810,6 +1908,9 @@ type ListQueuesResponse struct {
 	Queues []*Queue `protobuf:"bytes,1,rep,name=queues,proto3" json:"queues,omitempty"`
 	// With `include_counts`, one per queue, in the same order. Releases before 0.4.0 return none.
 	Counts []*QueueCounts `protobuf:"bytes,2,rep,name=counts,proto3" json:"counts,omitempty"`
+	// With `include_status`, one per queue, in the same order. Each has its five busiest consumers, without their
+	// messages in flight. Releases up to 0.4.0 return none.
+	Statuses []*QueueStatus `protobuf:"bytes,3,rep,name=statuses,proto3" json:"statuses,omitempty"`
 	// Token for the next page; empty on the last page. Opaque, at most 2,048 characters.
 	NextPageToken string `protobuf:"bytes,15,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1856,6 +1957,13 @@ func (x *ListQueuesResponse) GetQueues() []*Queue {
 func (x *ListQueuesResponse) GetCounts() []*QueueCounts {
 	if x != nil {
 		return x.Counts
+	}
+	return nil
+}
+
+func (x *ListQueuesResponse) GetStatuses() []*QueueStatus {
+	if x != nil {
+		return x.Statuses
 	}
 	return nil
 }
@@ -2134,8 +2242,13 @@ type QueueMessage struct {
 	MessageDeduplicationId string `protobuf:"bytes,16,opt,name=message_deduplication_id,json=messageDeduplicationId,proto3" json:"message_deduplication_id,omitempty"`
 	// Rises within the message group, in a FIFO queue or from an ordered target. Otherwise 0.
 	SequenceNumber uint64 `protobuf:"varint,17,opt,name=sequence_number,json=sequenceNumber,proto3" json:"sequence_number,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The id of its event, which ExplainEvent takes. Empty for a message that was sent to the queue directly. In a FIFO
+	// queue and after a move task, only PeekMessages has it, and only if the body is the whole event.
+	EventId string `protobuf:"bytes,18,opt,name=event_id,json=eventId,proto3" json:"event_id,omitempty"`
+	// The error of its last failure, if a consumer reported one with FailMessage.
+	LastError     string `protobuf:"bytes,19,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *QueueMessage) Reset() {
@@ -2273,6 +2386,680 @@ func (x *QueueMessage) GetSequenceNumber() uint64 {
 	return 0
 }
 
+func (x *QueueMessage) GetEventId() string {
+	if x != nil {
+		return x.EventId
+	}
+	return ""
+}
+
+func (x *QueueMessage) GetLastError() string {
+	if x != nil {
+		return x.LastError
+	}
+	return ""
+}
+
+// The message that could not be processed.
+type FailMessageRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN, 1 to 1,600 characters. Required.
+	QueueName string `protobuf:"bytes,1,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
+	// The receipt of the latest receive. Required.
+	ReceiptHandle string `protobuf:"bytes,2,opt,name=receipt_handle,json=receiptHandle,proto3" json:"receipt_handle,omitempty"`
+	// Why it failed. The first 1,024 characters are kept, encrypted with the message's key.
+	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
+	// The message comes again after this many seconds, 0 to 43,200, but at most 43,200 after its receive. Absent means
+	// when its visibility timeout ends.
+	RetryDelaySeconds *uint32 `protobuf:"varint,4,opt,name=retry_delay_seconds,json=retryDelaySeconds,proto3,oneof" json:"retry_delay_seconds,omitempty"`
+	// Moves the message to the queue's dead-letter queue now. If the queue has no usable one, the message stays and is
+	// retried, and the response has a warning.
+	GiveUp bool `protobuf:"varint,5,opt,name=give_up,json=giveUp,proto3" json:"give_up,omitempty"`
+	// Optional id for this call: 1 to 64 characters from `A-Za-z0-9_-`. It appears in the audit record and in errors.
+	RequestId string `protobuf:"bytes,14,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
+	// Dry run: authorizes and validates the request without changing anything.
+	ValidateOnly  bool `protobuf:"varint,15,opt,name=validate_only,json=validateOnly,proto3" json:"validate_only,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailMessageRequest) Reset() {
+	*x = FailMessageRequest{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailMessageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailMessageRequest) ProtoMessage() {}
+
+func (x *FailMessageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailMessageRequest.ProtoReflect.Descriptor instead.
+func (*FailMessageRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *FailMessageRequest) GetQueueName() string {
+	if x != nil {
+		return x.QueueName
+	}
+	return ""
+}
+
+func (x *FailMessageRequest) GetReceiptHandle() string {
+	if x != nil {
+		return x.ReceiptHandle
+	}
+	return ""
+}
+
+func (x *FailMessageRequest) GetError() string {
+	if x != nil {
+		return x.Error
+	}
+	return ""
+}
+
+func (x *FailMessageRequest) GetRetryDelaySeconds() uint32 {
+	if x != nil && x.RetryDelaySeconds != nil {
+		return *x.RetryDelaySeconds
+	}
+	return 0
+}
+
+func (x *FailMessageRequest) GetGiveUp() bool {
+	if x != nil {
+		return x.GiveUp
+	}
+	return false
+}
+
+func (x *FailMessageRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
+func (x *FailMessageRequest) GetValidateOnly() bool {
+	if x != nil {
+		return x.ValidateOnly
+	}
+	return false
+}
+
+// What became of the message.
+type FailMessageResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ARN of the dead-letter queue that has the message now; empty if it will be retried. A message also moves there if
+	// this was the last receive that the redrive policy allows.
+	DeadLetterQueueArn string `protobuf:"bytes,1,opt,name=dead_letter_queue_arn,json=deadLetterQueueArn,proto3" json:"dead_letter_queue_arn,omitempty"`
+	// What could not be done as asked.
+	Warnings []*Warning `protobuf:"bytes,14,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	// Control index of the view used for this request.
+	ControlIndex  uint64 `protobuf:"varint,15,opt,name=control_index,json=controlIndex,proto3" json:"control_index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FailMessageResponse) Reset() {
+	*x = FailMessageResponse{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FailMessageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FailMessageResponse) ProtoMessage() {}
+
+func (x *FailMessageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FailMessageResponse.ProtoReflect.Descriptor instead.
+func (*FailMessageResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *FailMessageResponse) GetDeadLetterQueueArn() string {
+	if x != nil {
+		return x.DeadLetterQueueArn
+	}
+	return ""
+}
+
+func (x *FailMessageResponse) GetWarnings() []*Warning {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
+func (x *FailMessageResponse) GetControlIndex() uint64 {
+	if x != nil {
+		return x.ControlIndex
+	}
+	return 0
+}
+
+// The queue to look into.
+type PeekMessagesRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN, 1 to 1,600 characters. Required.
+	QueueName string `protobuf:"bytes,1,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
+	// Maximum messages to return: 1 to 100; 0 means 10. A response stays below 4 MiB and may therefore hold fewer.
+	MaxMessages   uint32 `protobuf:"varint,2,opt,name=max_messages,json=maxMessages,proto3" json:"max_messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeekMessagesRequest) Reset() {
+	*x = PeekMessagesRequest{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeekMessagesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeekMessagesRequest) ProtoMessage() {}
+
+func (x *PeekMessagesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeekMessagesRequest.ProtoReflect.Descriptor instead.
+func (*PeekMessagesRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *PeekMessagesRequest) GetQueueName() string {
+	if x != nil {
+		return x.QueueName
+	}
+	return ""
+}
+
+func (x *PeekMessagesRequest) GetMaxMessages() uint32 {
+	if x != nil {
+		return x.MaxMessages
+	}
+	return 0
+}
+
+// The oldest messages of a queue.
+type PeekMessagesResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Oldest first.
+	Messages []*PeekedMessage `protobuf:"bytes,1,rep,name=messages,proto3" json:"messages,omitempty"`
+	// What the answer leaves out, in sentences.
+	Notes         []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeekMessagesResponse) Reset() {
+	*x = PeekMessagesResponse{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeekMessagesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeekMessagesResponse) ProtoMessage() {}
+
+func (x *PeekMessagesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeekMessagesResponse.ProtoReflect.Descriptor instead.
+func (*PeekMessagesResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *PeekMessagesResponse) GetMessages() []*PeekedMessage {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
+func (x *PeekMessagesResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// A message that was not received.
+type PeekedMessage struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The message. It has no receipt handle, and `receive_count` is the number of its receives so far.
+	Message *QueueMessage `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"`
+	// When it can next be received; absent if it is visible now.
+	HiddenUntilTime *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=hidden_until_time,json=hiddenUntilTime,proto3" json:"hidden_until_time,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *PeekedMessage) Reset() {
+	*x = PeekedMessage{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeekedMessage) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeekedMessage) ProtoMessage() {}
+
+func (x *PeekedMessage) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeekedMessage.ProtoReflect.Descriptor instead.
+func (*PeekedMessage) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *PeekedMessage) GetMessage() *QueueMessage {
+	if x != nil {
+		return x.Message
+	}
+	return nil
+}
+
+func (x *PeekedMessage) GetHiddenUntilTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.HiddenUntilTime
+	}
+	return nil
+}
+
+// The queue whose status to return.
+type DescribeQueueStatusRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Name or ARN, 1 to 1,600 characters. Required.
+	QueueName     string `protobuf:"bytes,1,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeQueueStatusRequest) Reset() {
+	*x = DescribeQueueStatusRequest{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeQueueStatusRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeQueueStatusRequest) ProtoMessage() {}
+
+func (x *DescribeQueueStatusRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeQueueStatusRequest.ProtoReflect.Descriptor instead.
+func (*DescribeQueueStatusRequest) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *DescribeQueueStatusRequest) GetQueueName() string {
+	if x != nil {
+		return x.QueueName
+	}
+	return ""
+}
+
+// The status of a queue.
+type DescribeQueueStatusResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its messages.
+	Counts *QueueCounts `protobuf:"bytes,1,opt,name=counts,proto3" json:"counts,omitempty"`
+	// Its consumers and its problem.
+	Status        *QueueStatus `protobuf:"bytes,2,opt,name=status,proto3" json:"status,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DescribeQueueStatusResponse) Reset() {
+	*x = DescribeQueueStatusResponse{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DescribeQueueStatusResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DescribeQueueStatusResponse) ProtoMessage() {}
+
+func (x *DescribeQueueStatusResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DescribeQueueStatusResponse.ProtoReflect.Descriptor instead.
+func (*DescribeQueueStatusResponse) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *DescribeQueueStatusResponse) GetCounts() *QueueCounts {
+	if x != nil {
+		return x.Counts
+	}
+	return nil
+}
+
+func (x *DescribeQueueStatusResponse) GetStatus() *QueueStatus {
+	if x != nil {
+		return x.Status
+	}
+	return nil
+}
+
+// Who consumes a queue, and whether that works.
+type QueueStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The worst problem that was found.
+	Problem QueueProblem `protobuf:"varint,1,opt,name=problem,proto3,enum=bascule.v1.QueueProblem" json:"problem,omitempty"`
+	// What was found, in words that may change.
+	Summary string `protobuf:"bytes,2,opt,name=summary,proto3" json:"summary,omitempty"`
+	// What to do; may be empty.
+	Advice string `protobuf:"bytes,3,opt,name=advice,proto3" json:"advice,omitempty"`
+	// Up to 100 that called within the last hour: first the active ones, then by rate.
+	Consumers []*QueueConsumer `protobuf:"bytes,4,rep,name=consumers,proto3" json:"consumers,omitempty"`
+	// How many consumers are active.
+	ActiveConsumerCount uint32 `protobuf:"varint,5,opt,name=active_consumer_count,json=activeConsumerCount,proto3" json:"active_consumer_count,omitempty"`
+	// ARNs of up to 10 queues, rules and buses that have it as their dead-letter queue.
+	DeadLetterSourceArns []string `protobuf:"bytes,6,rep,name=dead_letter_source_arns,json=deadLetterSourceArns,proto3" json:"dead_letter_source_arns,omitempty"`
+	// What the status lacks, such as the consumers of a node that did not answer.
+	Notes         []string `protobuf:"bytes,7,rep,name=notes,proto3" json:"notes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *QueueStatus) Reset() {
+	*x = QueueStatus{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueStatus) ProtoMessage() {}
+
+func (x *QueueStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueStatus.ProtoReflect.Descriptor instead.
+func (*QueueStatus) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *QueueStatus) GetProblem() QueueProblem {
+	if x != nil {
+		return x.Problem
+	}
+	return QueueProblem_QUEUE_PROBLEM_UNSPECIFIED
+}
+
+func (x *QueueStatus) GetSummary() string {
+	if x != nil {
+		return x.Summary
+	}
+	return ""
+}
+
+func (x *QueueStatus) GetAdvice() string {
+	if x != nil {
+		return x.Advice
+	}
+	return ""
+}
+
+func (x *QueueStatus) GetConsumers() []*QueueConsumer {
+	if x != nil {
+		return x.Consumers
+	}
+	return nil
+}
+
+func (x *QueueStatus) GetActiveConsumerCount() uint32 {
+	if x != nil {
+		return x.ActiveConsumerCount
+	}
+	return 0
+}
+
+func (x *QueueStatus) GetDeadLetterSourceArns() []string {
+	if x != nil {
+		return x.DeadLetterSourceArns
+	}
+	return nil
+}
+
+func (x *QueueStatus) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+// The calls of one principal from one address, with one program. Processes that share all three count as one consumer.
+type QueueConsumer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// ARN of the user or the role session. The session of a pipe has the pipe's name.
+	PrincipalArn string `protobuf:"bytes,1,opt,name=principal_arn,json=principalArn,proto3" json:"principal_arn,omitempty"`
+	// Its IP address; empty for a pipe.
+	Address string `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	// The name that its program gives itself. It is not verified.
+	UserAgent string `protobuf:"bytes,3,opt,name=user_agent,json=userAgent,proto3" json:"user_agent,omitempty"`
+	// Whether it waits for messages now, or has called within the last minute and not ended its subscription.
+	IsActive bool `protobuf:"varint,4,opt,name=is_active,json=isActive,proto3" json:"is_active,omitempty"`
+	// When it last called or waited.
+	LastSeenTime *timestamppb.Timestamp `protobuf:"bytes,5,opt,name=last_seen_time,json=lastSeenTime,proto3" json:"last_seen_time,omitempty"`
+	// Its open subscriptions and long polls.
+	WaitingCount uint32 `protobuf:"varint,6,opt,name=waiting_count,json=waitingCount,proto3" json:"waiting_count,omitempty"`
+	// The hidden messages that it has received or extended last. At most 1,000 of each shard group are counted.
+	InFlightMessageCount *uint32 `protobuf:"varint,7,opt,name=in_flight_message_count,json=inFlightMessageCount,proto3,oneof" json:"in_flight_message_count,omitempty"`
+	// Messages per second that it received, over about the last minute.
+	ReceivedPerSecond float64 `protobuf:"fixed64,8,opt,name=received_per_second,json=receivedPerSecond,proto3" json:"received_per_second,omitempty"`
+	// Messages per second that it deleted, likewise.
+	DeletedPerSecond float64 `protobuf:"fixed64,9,opt,name=deleted_per_second,json=deletedPerSecond,proto3" json:"deleted_per_second,omitempty"`
+	// Failures per second that it reported, likewise.
+	FailedPerSecond float64 `protobuf:"fixed64,10,opt,name=failed_per_second,json=failedPerSecond,proto3" json:"failed_per_second,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *QueueConsumer) Reset() {
+	*x = QueueConsumer{}
+	mi := &file_bascule_v1_queues_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *QueueConsumer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*QueueConsumer) ProtoMessage() {}
+
+func (x *QueueConsumer) ProtoReflect() protoreflect.Message {
+	mi := &file_bascule_v1_queues_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use QueueConsumer.ProtoReflect.Descriptor instead.
+func (*QueueConsumer) Descriptor() ([]byte, []int) {
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *QueueConsumer) GetPrincipalArn() string {
+	if x != nil {
+		return x.PrincipalArn
+	}
+	return ""
+}
+
+func (x *QueueConsumer) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *QueueConsumer) GetUserAgent() string {
+	if x != nil {
+		return x.UserAgent
+	}
+	return ""
+}
+
+func (x *QueueConsumer) GetIsActive() bool {
+	if x != nil {
+		return x.IsActive
+	}
+	return false
+}
+
+func (x *QueueConsumer) GetLastSeenTime() *timestamppb.Timestamp {
+	if x != nil {
+		return x.LastSeenTime
+	}
+	return nil
+}
+
+func (x *QueueConsumer) GetWaitingCount() uint32 {
+	if x != nil {
+		return x.WaitingCount
+	}
+	return 0
+}
+
+func (x *QueueConsumer) GetInFlightMessageCount() uint32 {
+	if x != nil && x.InFlightMessageCount != nil {
+		return *x.InFlightMessageCount
+	}
+	return 0
+}
+
+func (x *QueueConsumer) GetReceivedPerSecond() float64 {
+	if x != nil {
+		return x.ReceivedPerSecond
+	}
+	return 0
+}
+
+func (x *QueueConsumer) GetDeletedPerSecond() float64 {
+	if x != nil {
+		return x.DeletedPerSecond
+	}
+	return 0
+}
+
+func (x *QueueConsumer) GetFailedPerSecond() float64 {
+	if x != nil {
+		return x.FailedPerSecond
+	}
+	return 0
+}
+
 // The receipts whose messages to delete.
 type DeleteMessageRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -2291,7 +3078,7 @@ type DeleteMessageRequest struct {
 
 func (x *DeleteMessageRequest) Reset() {
 	*x = DeleteMessageRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[23]
+	mi := &file_bascule_v1_queues_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2303,7 +3090,7 @@ func (x *DeleteMessageRequest) String() string {
 func (*DeleteMessageRequest) ProtoMessage() {}
 
 func (x *DeleteMessageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[23]
+	mi := &file_bascule_v1_queues_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2316,7 +3103,7 @@ func (x *DeleteMessageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMessageRequest.ProtoReflect.Descriptor instead.
 func (*DeleteMessageRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{23}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteMessageRequest) GetQueueName() string {
@@ -2362,7 +3149,7 @@ type DeleteMessageResponse struct {
 
 func (x *DeleteMessageResponse) Reset() {
 	*x = DeleteMessageResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[24]
+	mi := &file_bascule_v1_queues_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +3161,7 @@ func (x *DeleteMessageResponse) String() string {
 func (*DeleteMessageResponse) ProtoMessage() {}
 
 func (x *DeleteMessageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[24]
+	mi := &file_bascule_v1_queues_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +3174,7 @@ func (x *DeleteMessageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMessageResponse.ProtoReflect.Descriptor instead.
 func (*DeleteMessageResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{24}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteMessageResponse) GetFailedEntryCount() uint32 {
@@ -2427,7 +3214,7 @@ type DeleteMessageResult struct {
 
 func (x *DeleteMessageResult) Reset() {
 	*x = DeleteMessageResult{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[25]
+	mi := &file_bascule_v1_queues_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2439,7 +3226,7 @@ func (x *DeleteMessageResult) String() string {
 func (*DeleteMessageResult) ProtoMessage() {}
 
 func (x *DeleteMessageResult) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[25]
+	mi := &file_bascule_v1_queues_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2452,7 +3239,7 @@ func (x *DeleteMessageResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteMessageResult.ProtoReflect.Descriptor instead.
 func (*DeleteMessageResult) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{25}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DeleteMessageResult) GetReceiptHandle() string {
@@ -2501,7 +3288,7 @@ type ChangeMessageVisibilityRequest struct {
 
 func (x *ChangeMessageVisibilityRequest) Reset() {
 	*x = ChangeMessageVisibilityRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[26]
+	mi := &file_bascule_v1_queues_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2513,7 +3300,7 @@ func (x *ChangeMessageVisibilityRequest) String() string {
 func (*ChangeMessageVisibilityRequest) ProtoMessage() {}
 
 func (x *ChangeMessageVisibilityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[26]
+	mi := &file_bascule_v1_queues_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2526,7 +3313,7 @@ func (x *ChangeMessageVisibilityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMessageVisibilityRequest.ProtoReflect.Descriptor instead.
 func (*ChangeMessageVisibilityRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{26}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ChangeMessageVisibilityRequest) GetQueueName() string {
@@ -2589,7 +3376,7 @@ type ChangeMessageVisibilityResponse struct {
 
 func (x *ChangeMessageVisibilityResponse) Reset() {
 	*x = ChangeMessageVisibilityResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[27]
+	mi := &file_bascule_v1_queues_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2601,7 +3388,7 @@ func (x *ChangeMessageVisibilityResponse) String() string {
 func (*ChangeMessageVisibilityResponse) ProtoMessage() {}
 
 func (x *ChangeMessageVisibilityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[27]
+	mi := &file_bascule_v1_queues_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2614,7 +3401,7 @@ func (x *ChangeMessageVisibilityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeMessageVisibilityResponse.ProtoReflect.Descriptor instead.
 func (*ChangeMessageVisibilityResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{27}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ChangeMessageVisibilityResponse) GetControlIndex() uint64 {
@@ -2644,7 +3431,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[28]
+	mi := &file_bascule_v1_queues_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2656,7 +3443,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[28]
+	mi := &file_bascule_v1_queues_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2669,7 +3456,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{28}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SubscribeRequest) GetAction() isSubscribeRequest_Action {
@@ -2781,7 +3568,7 @@ type SubscribeStart struct {
 
 func (x *SubscribeStart) Reset() {
 	*x = SubscribeStart{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[29]
+	mi := &file_bascule_v1_queues_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +3580,7 @@ func (x *SubscribeStart) String() string {
 func (*SubscribeStart) ProtoMessage() {}
 
 func (x *SubscribeStart) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[29]
+	mi := &file_bascule_v1_queues_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +3593,7 @@ func (x *SubscribeStart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeStart.ProtoReflect.Descriptor instead.
 func (*SubscribeStart) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{29}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SubscribeStart) GetQueueName() string {
@@ -2848,7 +3635,7 @@ type SubscribeCredit struct {
 
 func (x *SubscribeCredit) Reset() {
 	*x = SubscribeCredit{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[30]
+	mi := &file_bascule_v1_queues_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2860,7 +3647,7 @@ func (x *SubscribeCredit) String() string {
 func (*SubscribeCredit) ProtoMessage() {}
 
 func (x *SubscribeCredit) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[30]
+	mi := &file_bascule_v1_queues_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2873,7 +3660,7 @@ func (x *SubscribeCredit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeCredit.ProtoReflect.Descriptor instead.
 func (*SubscribeCredit) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{30}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SubscribeCredit) GetCredits() uint32 {
@@ -2895,7 +3682,7 @@ type SubscribeAck struct {
 
 func (x *SubscribeAck) Reset() {
 	*x = SubscribeAck{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[31]
+	mi := &file_bascule_v1_queues_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2907,7 +3694,7 @@ func (x *SubscribeAck) String() string {
 func (*SubscribeAck) ProtoMessage() {}
 
 func (x *SubscribeAck) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[31]
+	mi := &file_bascule_v1_queues_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2920,7 +3707,7 @@ func (x *SubscribeAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeAck.ProtoReflect.Descriptor instead.
 func (*SubscribeAck) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{31}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SubscribeAck) GetReceiptHandles() []string {
@@ -2943,7 +3730,7 @@ type SubscribeNack struct {
 
 func (x *SubscribeNack) Reset() {
 	*x = SubscribeNack{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[32]
+	mi := &file_bascule_v1_queues_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2955,7 +3742,7 @@ func (x *SubscribeNack) String() string {
 func (*SubscribeNack) ProtoMessage() {}
 
 func (x *SubscribeNack) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[32]
+	mi := &file_bascule_v1_queues_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2968,7 +3755,7 @@ func (x *SubscribeNack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeNack.ProtoReflect.Descriptor instead.
 func (*SubscribeNack) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{32}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SubscribeNack) GetReceiptHandles() []string {
@@ -2998,7 +3785,7 @@ type SubscribeExtend struct {
 
 func (x *SubscribeExtend) Reset() {
 	*x = SubscribeExtend{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[33]
+	mi := &file_bascule_v1_queues_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3010,7 +3797,7 @@ func (x *SubscribeExtend) String() string {
 func (*SubscribeExtend) ProtoMessage() {}
 
 func (x *SubscribeExtend) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[33]
+	mi := &file_bascule_v1_queues_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3023,7 +3810,7 @@ func (x *SubscribeExtend) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeExtend.ProtoReflect.Descriptor instead.
 func (*SubscribeExtend) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{33}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SubscribeExtend) GetReceiptHandles() []string {
@@ -3057,7 +3844,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[34]
+	mi := &file_bascule_v1_queues_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3856,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[34]
+	mi := &file_bascule_v1_queues_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3869,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{34}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SubscribeResponse) GetEvent() isSubscribeResponse_Event {
@@ -3155,7 +3942,7 @@ type SubscribeMessages struct {
 
 func (x *SubscribeMessages) Reset() {
 	*x = SubscribeMessages{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[35]
+	mi := &file_bascule_v1_queues_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3954,7 @@ func (x *SubscribeMessages) String() string {
 func (*SubscribeMessages) ProtoMessage() {}
 
 func (x *SubscribeMessages) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[35]
+	mi := &file_bascule_v1_queues_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3967,7 @@ func (x *SubscribeMessages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeMessages.ProtoReflect.Descriptor instead.
 func (*SubscribeMessages) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{35}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SubscribeMessages) GetMessages() []*QueueMessage {
@@ -3201,7 +3988,7 @@ type SubscribeSettled struct {
 
 func (x *SubscribeSettled) Reset() {
 	*x = SubscribeSettled{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[36]
+	mi := &file_bascule_v1_queues_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +4000,7 @@ func (x *SubscribeSettled) String() string {
 func (*SubscribeSettled) ProtoMessage() {}
 
 func (x *SubscribeSettled) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[36]
+	mi := &file_bascule_v1_queues_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +4013,7 @@ func (x *SubscribeSettled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeSettled.ProtoReflect.Descriptor instead.
 func (*SubscribeSettled) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{36}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SubscribeSettled) GetResults() []*SettledReceipt {
@@ -3252,7 +4039,7 @@ type SettledReceipt struct {
 
 func (x *SettledReceipt) Reset() {
 	*x = SettledReceipt{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[37]
+	mi := &file_bascule_v1_queues_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +4051,7 @@ func (x *SettledReceipt) String() string {
 func (*SettledReceipt) ProtoMessage() {}
 
 func (x *SettledReceipt) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[37]
+	mi := &file_bascule_v1_queues_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +4064,7 @@ func (x *SettledReceipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SettledReceipt.ProtoReflect.Descriptor instead.
 func (*SettledReceipt) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{37}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *SettledReceipt) GetReceiptHandle() string {
@@ -3316,7 +4103,7 @@ type SubscribeState struct {
 
 func (x *SubscribeState) Reset() {
 	*x = SubscribeState{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[38]
+	mi := &file_bascule_v1_queues_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +4115,7 @@ func (x *SubscribeState) String() string {
 func (*SubscribeState) ProtoMessage() {}
 
 func (x *SubscribeState) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[38]
+	mi := &file_bascule_v1_queues_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +4128,7 @@ func (x *SubscribeState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeState.ProtoReflect.Descriptor instead.
 func (*SubscribeState) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{38}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SubscribeState) GetState() SubscriptionState {
@@ -3380,7 +4167,7 @@ type MessageAttribute struct {
 
 func (x *MessageAttribute) Reset() {
 	*x = MessageAttribute{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[39]
+	mi := &file_bascule_v1_queues_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3392,7 +4179,7 @@ func (x *MessageAttribute) String() string {
 func (*MessageAttribute) ProtoMessage() {}
 
 func (x *MessageAttribute) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[39]
+	mi := &file_bascule_v1_queues_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3405,7 +4192,7 @@ func (x *MessageAttribute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageAttribute.ProtoReflect.Descriptor instead.
 func (*MessageAttribute) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{39}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *MessageAttribute) GetDataType() string {
@@ -3446,7 +4233,7 @@ type SendMessageRequest struct {
 
 func (x *SendMessageRequest) Reset() {
 	*x = SendMessageRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[40]
+	mi := &file_bascule_v1_queues_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +4245,7 @@ func (x *SendMessageRequest) String() string {
 func (*SendMessageRequest) ProtoMessage() {}
 
 func (x *SendMessageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[40]
+	mi := &file_bascule_v1_queues_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +4258,7 @@ func (x *SendMessageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendMessageRequest.ProtoReflect.Descriptor instead.
 func (*SendMessageRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{40}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *SendMessageRequest) GetQueueName() string {
@@ -3532,7 +4319,7 @@ type SendMessageEntry struct {
 
 func (x *SendMessageEntry) Reset() {
 	*x = SendMessageEntry{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[41]
+	mi := &file_bascule_v1_queues_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3544,7 +4331,7 @@ func (x *SendMessageEntry) String() string {
 func (*SendMessageEntry) ProtoMessage() {}
 
 func (x *SendMessageEntry) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[41]
+	mi := &file_bascule_v1_queues_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3557,7 +4344,7 @@ func (x *SendMessageEntry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendMessageEntry.ProtoReflect.Descriptor instead.
 func (*SendMessageEntry) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{41}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *SendMessageEntry) GetBody() string {
@@ -3631,7 +4418,7 @@ type SendMessageResponse struct {
 
 func (x *SendMessageResponse) Reset() {
 	*x = SendMessageResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[42]
+	mi := &file_bascule_v1_queues_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3643,7 +4430,7 @@ func (x *SendMessageResponse) String() string {
 func (*SendMessageResponse) ProtoMessage() {}
 
 func (x *SendMessageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[42]
+	mi := &file_bascule_v1_queues_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3656,7 +4443,7 @@ func (x *SendMessageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendMessageResponse.ProtoReflect.Descriptor instead.
 func (*SendMessageResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{42}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *SendMessageResponse) GetFailedEntryCount() uint32 {
@@ -3699,7 +4486,7 @@ type SendMessageResult struct {
 
 func (x *SendMessageResult) Reset() {
 	*x = SendMessageResult{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[43]
+	mi := &file_bascule_v1_queues_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3711,7 +4498,7 @@ func (x *SendMessageResult) String() string {
 func (*SendMessageResult) ProtoMessage() {}
 
 func (x *SendMessageResult) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[43]
+	mi := &file_bascule_v1_queues_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3724,7 +4511,7 @@ func (x *SendMessageResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SendMessageResult.ProtoReflect.Descriptor instead.
 func (*SendMessageResult) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{43}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *SendMessageResult) GetMessageId() string {
@@ -3775,7 +4562,7 @@ type GetQueueArnRequest struct {
 
 func (x *GetQueueArnRequest) Reset() {
 	*x = GetQueueArnRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[44]
+	mi := &file_bascule_v1_queues_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3787,7 +4574,7 @@ func (x *GetQueueArnRequest) String() string {
 func (*GetQueueArnRequest) ProtoMessage() {}
 
 func (x *GetQueueArnRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[44]
+	mi := &file_bascule_v1_queues_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3800,7 +4587,7 @@ func (x *GetQueueArnRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueArnRequest.ProtoReflect.Descriptor instead.
 func (*GetQueueArnRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{44}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *GetQueueArnRequest) GetQueueName() string {
@@ -3828,7 +4615,7 @@ type GetQueueArnResponse struct {
 
 func (x *GetQueueArnResponse) Reset() {
 	*x = GetQueueArnResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[45]
+	mi := &file_bascule_v1_queues_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3840,7 +4627,7 @@ func (x *GetQueueArnResponse) String() string {
 func (*GetQueueArnResponse) ProtoMessage() {}
 
 func (x *GetQueueArnResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[45]
+	mi := &file_bascule_v1_queues_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3853,7 +4640,7 @@ func (x *GetQueueArnResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetQueueArnResponse.ProtoReflect.Descriptor instead.
 func (*GetQueueArnResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{45}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetQueueArnResponse) GetArn() string {
@@ -3880,7 +4667,7 @@ type TagQueueRequest struct {
 
 func (x *TagQueueRequest) Reset() {
 	*x = TagQueueRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[46]
+	mi := &file_bascule_v1_queues_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3892,7 +4679,7 @@ func (x *TagQueueRequest) String() string {
 func (*TagQueueRequest) ProtoMessage() {}
 
 func (x *TagQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[46]
+	mi := &file_bascule_v1_queues_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3905,7 +4692,7 @@ func (x *TagQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagQueueRequest.ProtoReflect.Descriptor instead.
 func (*TagQueueRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{46}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *TagQueueRequest) GetQueueName() string {
@@ -3947,7 +4734,7 @@ type TagQueueResponse struct {
 
 func (x *TagQueueResponse) Reset() {
 	*x = TagQueueResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[47]
+	mi := &file_bascule_v1_queues_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3959,7 +4746,7 @@ func (x *TagQueueResponse) String() string {
 func (*TagQueueResponse) ProtoMessage() {}
 
 func (x *TagQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[47]
+	mi := &file_bascule_v1_queues_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3972,7 +4759,7 @@ func (x *TagQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TagQueueResponse.ProtoReflect.Descriptor instead.
 func (*TagQueueResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{47}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *TagQueueResponse) GetControlIndex() uint64 {
@@ -3999,7 +4786,7 @@ type UntagQueueRequest struct {
 
 func (x *UntagQueueRequest) Reset() {
 	*x = UntagQueueRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[48]
+	mi := &file_bascule_v1_queues_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4011,7 +4798,7 @@ func (x *UntagQueueRequest) String() string {
 func (*UntagQueueRequest) ProtoMessage() {}
 
 func (x *UntagQueueRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[48]
+	mi := &file_bascule_v1_queues_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4024,7 +4811,7 @@ func (x *UntagQueueRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UntagQueueRequest.ProtoReflect.Descriptor instead.
 func (*UntagQueueRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{48}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UntagQueueRequest) GetQueueName() string {
@@ -4066,7 +4853,7 @@ type UntagQueueResponse struct {
 
 func (x *UntagQueueResponse) Reset() {
 	*x = UntagQueueResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[49]
+	mi := &file_bascule_v1_queues_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4078,7 +4865,7 @@ func (x *UntagQueueResponse) String() string {
 func (*UntagQueueResponse) ProtoMessage() {}
 
 func (x *UntagQueueResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[49]
+	mi := &file_bascule_v1_queues_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4091,7 +4878,7 @@ func (x *UntagQueueResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UntagQueueResponse.ProtoReflect.Descriptor instead.
 func (*UntagQueueResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{49}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *UntagQueueResponse) GetControlIndex() uint64 {
@@ -4114,7 +4901,7 @@ type ListQueueTagsRequest struct {
 
 func (x *ListQueueTagsRequest) Reset() {
 	*x = ListQueueTagsRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[50]
+	mi := &file_bascule_v1_queues_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4913,7 @@ func (x *ListQueueTagsRequest) String() string {
 func (*ListQueueTagsRequest) ProtoMessage() {}
 
 func (x *ListQueueTagsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[50]
+	mi := &file_bascule_v1_queues_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4926,7 @@ func (x *ListQueueTagsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueTagsRequest.ProtoReflect.Descriptor instead.
 func (*ListQueueTagsRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{50}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListQueueTagsRequest) GetQueueName() string {
@@ -4167,7 +4954,7 @@ type ListQueueTagsResponse struct {
 
 func (x *ListQueueTagsResponse) Reset() {
 	*x = ListQueueTagsResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[51]
+	mi := &file_bascule_v1_queues_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4179,7 +4966,7 @@ func (x *ListQueueTagsResponse) String() string {
 func (*ListQueueTagsResponse) ProtoMessage() {}
 
 func (x *ListQueueTagsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[51]
+	mi := &file_bascule_v1_queues_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4192,7 +4979,7 @@ func (x *ListQueueTagsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListQueueTagsResponse.ProtoReflect.Descriptor instead.
 func (*ListQueueTagsResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{51}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListQueueTagsResponse) GetTags() map[string]string {
@@ -4224,7 +5011,7 @@ type AddQueuePermissionRequest struct {
 
 func (x *AddQueuePermissionRequest) Reset() {
 	*x = AddQueuePermissionRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[52]
+	mi := &file_bascule_v1_queues_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4236,7 +5023,7 @@ func (x *AddQueuePermissionRequest) String() string {
 func (*AddQueuePermissionRequest) ProtoMessage() {}
 
 func (x *AddQueuePermissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[52]
+	mi := &file_bascule_v1_queues_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4249,7 +5036,7 @@ func (x *AddQueuePermissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddQueuePermissionRequest.ProtoReflect.Descriptor instead.
 func (*AddQueuePermissionRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{52}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AddQueuePermissionRequest) GetQueueName() string {
@@ -4307,7 +5094,7 @@ type AddQueuePermissionResponse struct {
 
 func (x *AddQueuePermissionResponse) Reset() {
 	*x = AddQueuePermissionResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[53]
+	mi := &file_bascule_v1_queues_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4319,7 +5106,7 @@ func (x *AddQueuePermissionResponse) String() string {
 func (*AddQueuePermissionResponse) ProtoMessage() {}
 
 func (x *AddQueuePermissionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[53]
+	mi := &file_bascule_v1_queues_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4332,7 +5119,7 @@ func (x *AddQueuePermissionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddQueuePermissionResponse.ProtoReflect.Descriptor instead.
 func (*AddQueuePermissionResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{53}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AddQueuePermissionResponse) GetWarnings() []*PolicyWarning {
@@ -4366,7 +5153,7 @@ type RemoveQueuePermissionRequest struct {
 
 func (x *RemoveQueuePermissionRequest) Reset() {
 	*x = RemoveQueuePermissionRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[54]
+	mi := &file_bascule_v1_queues_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4378,7 +5165,7 @@ func (x *RemoveQueuePermissionRequest) String() string {
 func (*RemoveQueuePermissionRequest) ProtoMessage() {}
 
 func (x *RemoveQueuePermissionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[54]
+	mi := &file_bascule_v1_queues_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4391,7 +5178,7 @@ func (x *RemoveQueuePermissionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveQueuePermissionRequest.ProtoReflect.Descriptor instead.
 func (*RemoveQueuePermissionRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{54}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemoveQueuePermissionRequest) GetQueueName() string {
@@ -4433,7 +5220,7 @@ type RemoveQueuePermissionResponse struct {
 
 func (x *RemoveQueuePermissionResponse) Reset() {
 	*x = RemoveQueuePermissionResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[55]
+	mi := &file_bascule_v1_queues_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +5232,7 @@ func (x *RemoveQueuePermissionResponse) String() string {
 func (*RemoveQueuePermissionResponse) ProtoMessage() {}
 
 func (x *RemoveQueuePermissionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[55]
+	mi := &file_bascule_v1_queues_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +5245,7 @@ func (x *RemoveQueuePermissionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveQueuePermissionResponse.ProtoReflect.Descriptor instead.
 func (*RemoveQueuePermissionResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{55}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RemoveQueuePermissionResponse) GetControlIndex() uint64 {
@@ -4485,7 +5272,7 @@ type ListDeadLetterSourceQueuesRequest struct {
 
 func (x *ListDeadLetterSourceQueuesRequest) Reset() {
 	*x = ListDeadLetterSourceQueuesRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[56]
+	mi := &file_bascule_v1_queues_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4497,7 +5284,7 @@ func (x *ListDeadLetterSourceQueuesRequest) String() string {
 func (*ListDeadLetterSourceQueuesRequest) ProtoMessage() {}
 
 func (x *ListDeadLetterSourceQueuesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[56]
+	mi := &file_bascule_v1_queues_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4510,7 +5297,7 @@ func (x *ListDeadLetterSourceQueuesRequest) ProtoReflect() protoreflect.Message 
 
 // Deprecated: Use ListDeadLetterSourceQueuesRequest.ProtoReflect.Descriptor instead.
 func (*ListDeadLetterSourceQueuesRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{56}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListDeadLetterSourceQueuesRequest) GetQueueName() string {
@@ -4554,7 +5341,7 @@ type ListDeadLetterSourceQueuesResponse struct {
 
 func (x *ListDeadLetterSourceQueuesResponse) Reset() {
 	*x = ListDeadLetterSourceQueuesResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[57]
+	mi := &file_bascule_v1_queues_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4566,7 +5353,7 @@ func (x *ListDeadLetterSourceQueuesResponse) String() string {
 func (*ListDeadLetterSourceQueuesResponse) ProtoMessage() {}
 
 func (x *ListDeadLetterSourceQueuesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[57]
+	mi := &file_bascule_v1_queues_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4579,7 +5366,7 @@ func (x *ListDeadLetterSourceQueuesResponse) ProtoReflect() protoreflect.Message
 
 // Deprecated: Use ListDeadLetterSourceQueuesResponse.ProtoReflect.Descriptor instead.
 func (*ListDeadLetterSourceQueuesResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{57}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListDeadLetterSourceQueuesResponse) GetQueueArns() []string {
@@ -4636,7 +5423,7 @@ type MessageMoveTask struct {
 
 func (x *MessageMoveTask) Reset() {
 	*x = MessageMoveTask{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[58]
+	mi := &file_bascule_v1_queues_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4648,7 +5435,7 @@ func (x *MessageMoveTask) String() string {
 func (*MessageMoveTask) ProtoMessage() {}
 
 func (x *MessageMoveTask) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[58]
+	mi := &file_bascule_v1_queues_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4661,7 +5448,7 @@ func (x *MessageMoveTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MessageMoveTask.ProtoReflect.Descriptor instead.
 func (*MessageMoveTask) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{58}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *MessageMoveTask) GetTaskId() string {
@@ -4746,7 +5533,7 @@ type StartMessageMoveTaskRequest struct {
 
 func (x *StartMessageMoveTaskRequest) Reset() {
 	*x = StartMessageMoveTaskRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[59]
+	mi := &file_bascule_v1_queues_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4758,7 +5545,7 @@ func (x *StartMessageMoveTaskRequest) String() string {
 func (*StartMessageMoveTaskRequest) ProtoMessage() {}
 
 func (x *StartMessageMoveTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[59]
+	mi := &file_bascule_v1_queues_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4771,7 +5558,7 @@ func (x *StartMessageMoveTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMessageMoveTaskRequest.ProtoReflect.Descriptor instead.
 func (*StartMessageMoveTaskRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{59}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *StartMessageMoveTaskRequest) GetQueueName() string {
@@ -4822,7 +5609,7 @@ type StartMessageMoveTaskResponse struct {
 
 func (x *StartMessageMoveTaskResponse) Reset() {
 	*x = StartMessageMoveTaskResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[60]
+	mi := &file_bascule_v1_queues_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4834,7 +5621,7 @@ func (x *StartMessageMoveTaskResponse) String() string {
 func (*StartMessageMoveTaskResponse) ProtoMessage() {}
 
 func (x *StartMessageMoveTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[60]
+	mi := &file_bascule_v1_queues_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4847,7 +5634,7 @@ func (x *StartMessageMoveTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartMessageMoveTaskResponse.ProtoReflect.Descriptor instead.
 func (*StartMessageMoveTaskResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{60}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *StartMessageMoveTaskResponse) GetTask() *MessageMoveTask {
@@ -4881,7 +5668,7 @@ type CancelMessageMoveTaskRequest struct {
 
 func (x *CancelMessageMoveTaskRequest) Reset() {
 	*x = CancelMessageMoveTaskRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[61]
+	mi := &file_bascule_v1_queues_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4893,7 +5680,7 @@ func (x *CancelMessageMoveTaskRequest) String() string {
 func (*CancelMessageMoveTaskRequest) ProtoMessage() {}
 
 func (x *CancelMessageMoveTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[61]
+	mi := &file_bascule_v1_queues_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4906,7 +5693,7 @@ func (x *CancelMessageMoveTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMessageMoveTaskRequest.ProtoReflect.Descriptor instead.
 func (*CancelMessageMoveTaskRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{61}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *CancelMessageMoveTaskRequest) GetQueueName() string {
@@ -4950,7 +5737,7 @@ type CancelMessageMoveTaskResponse struct {
 
 func (x *CancelMessageMoveTaskResponse) Reset() {
 	*x = CancelMessageMoveTaskResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[62]
+	mi := &file_bascule_v1_queues_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4962,7 +5749,7 @@ func (x *CancelMessageMoveTaskResponse) String() string {
 func (*CancelMessageMoveTaskResponse) ProtoMessage() {}
 
 func (x *CancelMessageMoveTaskResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[62]
+	mi := &file_bascule_v1_queues_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4975,7 +5762,7 @@ func (x *CancelMessageMoveTaskResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CancelMessageMoveTaskResponse.ProtoReflect.Descriptor instead.
 func (*CancelMessageMoveTaskResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{62}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CancelMessageMoveTaskResponse) GetTask() *MessageMoveTask {
@@ -5009,7 +5796,7 @@ type ListMessageMoveTasksRequest struct {
 
 func (x *ListMessageMoveTasksRequest) Reset() {
 	*x = ListMessageMoveTasksRequest{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[63]
+	mi := &file_bascule_v1_queues_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5021,7 +5808,7 @@ func (x *ListMessageMoveTasksRequest) String() string {
 func (*ListMessageMoveTasksRequest) ProtoMessage() {}
 
 func (x *ListMessageMoveTasksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[63]
+	mi := &file_bascule_v1_queues_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5034,7 +5821,7 @@ func (x *ListMessageMoveTasksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessageMoveTasksRequest.ProtoReflect.Descriptor instead.
 func (*ListMessageMoveTasksRequest) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{63}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ListMessageMoveTasksRequest) GetQueueName() string {
@@ -5078,7 +5865,7 @@ type ListMessageMoveTasksResponse struct {
 
 func (x *ListMessageMoveTasksResponse) Reset() {
 	*x = ListMessageMoveTasksResponse{}
-	mi := &file_bascule_v1_queues_proto_msgTypes[64]
+	mi := &file_bascule_v1_queues_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5090,7 +5877,7 @@ func (x *ListMessageMoveTasksResponse) String() string {
 func (*ListMessageMoveTasksResponse) ProtoMessage() {}
 
 func (x *ListMessageMoveTasksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_bascule_v1_queues_proto_msgTypes[64]
+	mi := &file_bascule_v1_queues_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5103,7 +5890,7 @@ func (x *ListMessageMoveTasksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMessageMoveTasksResponse.ProtoReflect.Descriptor instead.
 func (*ListMessageMoveTasksResponse) Descriptor() ([]byte, []int) {
-	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{64}
+	return file_bascule_v1_queues_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListMessageMoveTasksResponse) GetTasks() []*MessageMoveTask {
@@ -5281,19 +6068,21 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnly\"i\n" +
 	"\x19DeleteQueuePolicyResponse\x12'\n" +
 	"\x05queue\x18\x01 \x01(\v2\x11.bascule.v1.QueueR\x05queue\x12#\n" +
-	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\xde\x01\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"\x8b\x02\n" +
 	"\x11ListQueuesRequest\x12)\n" +
 	"\vname_prefix\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\n" +
 	"namePrefix\x12+\n" +
-	"\x0einclude_counts\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\rincludeCounts\x12%\n" +
+	"\x0einclude_counts\x18\x02 \x01(\bB\x04\xf8\xc1\x18\x01R\rincludeCounts\x12+\n" +
+	"\x0einclude_status\x18\x03 \x01(\bB\x04\xf8\xc1\x18\x01R\rincludeStatus\x12%\n" +
 	"\vallow_stale\x18\r \x01(\bB\x04\xf8\xc1\x18\x01R\n" +
 	"allowStale\x12!\n" +
 	"\tpage_size\x18\x0e \x01(\rB\x04\xf8\xc1\x18\x01R\bpageSize\x12'\n" +
 	"\n" +
-	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\x98\x01\n" +
+	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"\xd3\x01\n" +
 	"\x12ListQueuesResponse\x12)\n" +
 	"\x06queues\x18\x01 \x03(\v2\x11.bascule.v1.QueueR\x06queues\x12/\n" +
-	"\x06counts\x18\x02 \x03(\v2\x17.bascule.v1.QueueCountsR\x06counts\x12&\n" +
+	"\x06counts\x18\x02 \x03(\v2\x17.bascule.v1.QueueCountsR\x06counts\x129\n" +
+	"\bstatuses\x18\x03 \x03(\v2\x17.bascule.v1.QueueStatusB\x04\xd8\xc1\x18\x01R\bstatuses\x12&\n" +
 	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken\"\xfc\x03\n" +
 	"\vQueueCounts\x127\n" +
 	"\x15visible_message_count\x18\x01 \x01(\x04H\x00R\x13visibleMessageCount\x88\x01\x01\x12:\n" +
@@ -5316,7 +6105,7 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x1areceive_request_attempt_id\x18\x06 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\x17receiveRequestAttemptIdB\x15\n" +
 	"\x13_visibility_timeout\"N\n" +
 	"\x16ReceiveMessageResponse\x124\n" +
-	"\bmessages\x18\x01 \x03(\v2\x18.bascule.v1.QueueMessageR\bmessages\"\x96\a\n" +
+	"\bmessages\x18\x01 \x03(\v2\x18.bascule.v1.QueueMessageR\bmessages\"\xd5\a\n" +
 	"\fQueueMessage\x12\x1d\n" +
 	"\n" +
 	"message_id\x18\x01 \x01(\tR\tmessageId\x12#\n" +
@@ -5338,13 +6127,69 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\tsender_id\x18\f \x01(\tR\bsenderId\x128\n" +
 	"\x15earlier_receive_count\x18\r \x01(\rB\x04\xd8\xc1\x18\x01R\x13earlierReceiveCount\x128\n" +
 	"\x18message_deduplication_id\x18\x10 \x01(\tR\x16messageDeduplicationId\x12-\n" +
-	"\x0fsequence_number\x18\x11 \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\x1a=\n" +
+	"\x0fsequence_number\x18\x11 \x01(\x04B\x04\xd8\xc1\x18\x01R\x0esequenceNumber\x12\x19\n" +
+	"\bevent_id\x18\x12 \x01(\tR\aeventId\x12\"\n" +
+	"\n" +
+	"last_error\x18\x13 \x01(\tB\x03\x80\x01\x01R\tlastError\x1a=\n" +
 	"\x0fAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
 	"\x16MessageAttributesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xc6\x01\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.bascule.v1.MessageAttributeR\x05value:\x028\x01\"\xdb\x02\n" +
+	"\x12FailMessageRequest\x12'\n" +
+	"\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12/\n" +
+	"\x0ereceipt_handle\x18\x02 \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\rreceiptHandle\x12!\n" +
+	"\x05error\x18\x03 \x01(\tB\v\xf0\xc1\x18\x05\xf8\xc1\x18\x01\x80\x01\x01R\x05error\x129\n" +
+	"\x13retry_delay_seconds\x18\x04 \x01(\rB\x04\xf8\xc1\x18\x01H\x00R\x11retryDelaySeconds\x88\x01\x01\x12!\n" +
+	"\agive_up\x18\x05 \x01(\bB\b\xd8\xc1\x18\x01\xf8\xc1\x18\x01R\x06giveUp\x12'\n" +
+	"\n" +
+	"request_id\x18\x0e \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\trequestId\x12)\n" +
+	"\rvalidate_only\x18\x0f \x01(\bB\x04\xf8\xc1\x18\x01R\fvalidateOnlyB\x16\n" +
+	"\x14_retry_delay_seconds\"\xa4\x01\n" +
+	"\x13FailMessageResponse\x121\n" +
+	"\x15dead_letter_queue_arn\x18\x01 \x01(\tR\x12deadLetterQueueArn\x125\n" +
+	"\bwarnings\x18\x0e \x03(\v2\x13.bascule.v1.WarningB\x04\xd8\xc1\x18\x01R\bwarnings\x12#\n" +
+	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"g\n" +
+	"\x13PeekMessagesRequest\x12'\n" +
+	"\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x12'\n" +
+	"\fmax_messages\x18\x02 \x01(\rB\x04\xf8\xc1\x18\x01R\vmaxMessages\"i\n" +
+	"\x14PeekMessagesResponse\x125\n" +
+	"\bmessages\x18\x01 \x03(\v2\x19.bascule.v1.PeekedMessageR\bmessages\x12\x1a\n" +
+	"\x05notes\x18\x02 \x03(\tB\x04\xd8\xc1\x18\x01R\x05notes\"\x91\x01\n" +
+	"\rPeekedMessage\x128\n" +
+	"\amessage\x18\x01 \x01(\v2\x18.bascule.v1.QueueMessageB\x04\xd0\xc1\x18\x01R\amessage\x12F\n" +
+	"\x11hidden_until_time\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0fhiddenUntilTime\"E\n" +
+	"\x1aDescribeQueueStatusRequest\x12'\n" +
+	"\n" +
+	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\"\x8b\x01\n" +
+	"\x1bDescribeQueueStatusResponse\x125\n" +
+	"\x06counts\x18\x01 \x01(\v2\x17.bascule.v1.QueueCountsB\x04\xd0\xc1\x18\x01R\x06counts\x125\n" +
+	"\x06status\x18\x02 \x01(\v2\x17.bascule.v1.QueueStatusB\x04\xd0\xc1\x18\x01R\x06status\"\xb9\x02\n" +
+	"\vQueueStatus\x122\n" +
+	"\aproblem\x18\x01 \x01(\x0e2\x18.bascule.v1.QueueProblemR\aproblem\x12\x18\n" +
+	"\asummary\x18\x02 \x01(\tR\asummary\x12\x16\n" +
+	"\x06advice\x18\x03 \x01(\tR\x06advice\x127\n" +
+	"\tconsumers\x18\x04 \x03(\v2\x19.bascule.v1.QueueConsumerR\tconsumers\x122\n" +
+	"\x15active_consumer_count\x18\x05 \x01(\rR\x13activeConsumerCount\x12;\n" +
+	"\x17dead_letter_source_arns\x18\x06 \x03(\tB\x04\xd8\xc1\x18\x01R\x14deadLetterSourceArns\x12\x1a\n" +
+	"\x05notes\x18\a \x03(\tB\x04\xd8\xc1\x18\x01R\x05notes\"\xd3\x03\n" +
+	"\rQueueConsumer\x12#\n" +
+	"\rprincipal_arn\x18\x01 \x01(\tR\fprincipalArn\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x1d\n" +
+	"\n" +
+	"user_agent\x18\x03 \x01(\tR\tuserAgent\x12\x1b\n" +
+	"\tis_active\x18\x04 \x01(\bR\bisActive\x12@\n" +
+	"\x0elast_seen_time\x18\x05 \x01(\v2\x1a.google.protobuf.TimestampR\flastSeenTime\x12#\n" +
+	"\rwaiting_count\x18\x06 \x01(\rR\fwaitingCount\x12:\n" +
+	"\x17in_flight_message_count\x18\a \x01(\rH\x00R\x14inFlightMessageCount\x88\x01\x01\x12.\n" +
+	"\x13received_per_second\x18\b \x01(\x01R\x11receivedPerSecond\x12,\n" +
+	"\x12deleted_per_second\x18\t \x01(\x01R\x10deletedPerSecond\x12*\n" +
+	"\x11failed_per_second\x18\n" +
+	" \x01(\x01R\x0ffailedPerSecondB\x1a\n" +
+	"\x18_in_flight_message_count\"\xc6\x01\n" +
 	"\x14DeleteMessageRequest\x12'\n" +
 	"\n" +
 	"queue_name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\tqueueName\x121\n" +
@@ -5572,7 +6417,21 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"page_token\x18\x0f \x01(\tB\b\xf0\xc1\x18\x05\xf8\xc1\x18\x01R\tpageToken\"y\n" +
 	"\x1cListMessageMoveTasksResponse\x121\n" +
 	"\x05tasks\x18\x01 \x03(\v2\x1b.bascule.v1.MessageMoveTaskR\x05tasks\x12&\n" +
-	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken*\xdf\x02\n" +
+	"\x0fnext_page_token\x18\x0f \x01(\tR\rnextPageToken*\x82\x03\n" +
+	"\fQueueProblem\x12\x1d\n" +
+	"\x19QUEUE_PROBLEM_UNSPECIFIED\x10\x00\x12\x16\n" +
+	"\x12QUEUE_PROBLEM_NONE\x10\x01\x12\x19\n" +
+	"\x15QUEUE_PROBLEM_UNKNOWN\x10\x02\x12\x1e\n" +
+	"\x1aQUEUE_PROBLEM_DEAD_LETTERS\x10\x03\x12\x1d\n" +
+	"\x19QUEUE_PROBLEM_NO_CONSUMER\x10\x04\x12!\n" +
+	"\x1dQUEUE_PROBLEM_HANDLER_FAILING\x10\x05\x12\x1f\n" +
+	"\x1bQUEUE_PROBLEM_DELETE_DENIED\x10\x06\x12\x1d\n" +
+	"\x19QUEUE_PROBLEM_NOT_DELETED\x10\a\x12!\n" +
+	"\x1dQUEUE_PROBLEM_CONSUMERS_STUCK\x10\b\x12 \n" +
+	"\x1cQUEUE_PROBLEM_CONSUMERS_SLOW\x10\t\x12!\n" +
+	"\x1dQUEUE_PROBLEM_KEY_UNAVAILABLE\x10\n" +
+	"\x12\x16\n" +
+	"\x12QUEUE_PROBLEM_FULL\x10\v*\xdf\x02\n" +
 	"\x11SubscriptionState\x12\"\n" +
 	"\x1eSUBSCRIPTION_STATE_UNSPECIFIED\x10\x00\x12\x1d\n" +
 	"\x19SUBSCRIPTION_STATE_ACTIVE\x10\x01\x12+\n" +
@@ -5589,7 +6448,7 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x1bMOVE_TASK_STATUS_CANCELLING\x10\x02\x12\x1e\n" +
 	"\x1aMOVE_TASK_STATUS_CANCELLED\x10\x03\x12\x1e\n" +
 	"\x1aMOVE_TASK_STATUS_COMPLETED\x10\x04\x12\x1b\n" +
-	"\x17MOVE_TASK_STATUS_FAILED\x10\x052\xb2\x10\n" +
+	"\x17MOVE_TASK_STATUS_FAILED\x10\x052\xbd\x12\n" +
 	"\x06Queues\x12N\n" +
 	"\vCreateQueue\x12\x1e.bascule.v1.CreateQueueRequest\x1a\x1f.bascule.v1.CreateQueueResponse\x12N\n" +
 	"\vUpdateQueue\x12\x1e.bascule.v1.UpdateQueueRequest\x1a\x1f.bascule.v1.UpdateQueueResponse\x12N\n" +
@@ -5603,7 +6462,10 @@ const file_bascule_v1_queues_proto_rawDesc = "" +
 	"\x11DeleteQueuePolicy\x12$.bascule.v1.DeleteQueuePolicyRequest\x1a%.bascule.v1.DeleteQueuePolicyResponse\x12W\n" +
 	"\x0eReceiveMessage\x12!.bascule.v1.ReceiveMessageRequest\x1a\".bascule.v1.ReceiveMessageResponse\x12T\n" +
 	"\rDeleteMessage\x12 .bascule.v1.DeleteMessageRequest\x1a!.bascule.v1.DeleteMessageResponse\x12r\n" +
-	"\x17ChangeMessageVisibility\x12*.bascule.v1.ChangeMessageVisibilityRequest\x1a+.bascule.v1.ChangeMessageVisibilityResponse\x12L\n" +
+	"\x17ChangeMessageVisibility\x12*.bascule.v1.ChangeMessageVisibilityRequest\x1a+.bascule.v1.ChangeMessageVisibilityResponse\x12N\n" +
+	"\vFailMessage\x12\x1e.bascule.v1.FailMessageRequest\x1a\x1f.bascule.v1.FailMessageResponse\x12Q\n" +
+	"\fPeekMessages\x12\x1f.bascule.v1.PeekMessagesRequest\x1a .bascule.v1.PeekMessagesResponse\x12f\n" +
+	"\x13DescribeQueueStatus\x12&.bascule.v1.DescribeQueueStatusRequest\x1a'.bascule.v1.DescribeQueueStatusResponse\x12L\n" +
 	"\tSubscribe\x12\x1c.bascule.v1.SubscribeRequest\x1a\x1d.bascule.v1.SubscribeResponse(\x010\x01\x12N\n" +
 	"\vSendMessage\x12\x1e.bascule.v1.SendMessageRequest\x1a\x1f.bascule.v1.SendMessageResponse\x12N\n" +
 	"\vGetQueueArn\x12\x1e.bascule.v1.GetQueueArnRequest\x1a\x1f.bascule.v1.GetQueueArnResponse\x12E\n" +
@@ -5630,187 +6492,213 @@ func file_bascule_v1_queues_proto_rawDescGZIP() []byte {
 	return file_bascule_v1_queues_proto_rawDescData
 }
 
-var file_bascule_v1_queues_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_bascule_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 71)
+var file_bascule_v1_queues_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_bascule_v1_queues_proto_msgTypes = make([]protoimpl.MessageInfo, 80)
 var file_bascule_v1_queues_proto_goTypes = []any{
-	(SubscriptionState)(0),                     // 0: bascule.v1.SubscriptionState
-	(MoveTaskStatus)(0),                        // 1: bascule.v1.MoveTaskStatus
-	(*Queue)(nil),                              // 2: bascule.v1.Queue
-	(*RedriveAllowPolicy)(nil),                 // 3: bascule.v1.RedriveAllowPolicy
-	(*RedrivePolicy)(nil),                      // 4: bascule.v1.RedrivePolicy
-	(*CreateQueueRequest)(nil),                 // 5: bascule.v1.CreateQueueRequest
-	(*CreateQueueResponse)(nil),                // 6: bascule.v1.CreateQueueResponse
-	(*UpdateQueueRequest)(nil),                 // 7: bascule.v1.UpdateQueueRequest
-	(*UpdateQueueResponse)(nil),                // 8: bascule.v1.UpdateQueueResponse
-	(*DeleteQueueRequest)(nil),                 // 9: bascule.v1.DeleteQueueRequest
-	(*DeleteQueueResponse)(nil),                // 10: bascule.v1.DeleteQueueResponse
-	(*PurgeQueueRequest)(nil),                  // 11: bascule.v1.PurgeQueueRequest
-	(*PurgeQueueResponse)(nil),                 // 12: bascule.v1.PurgeQueueResponse
-	(*DescribeQueueRequest)(nil),               // 13: bascule.v1.DescribeQueueRequest
-	(*DescribeQueueResponse)(nil),              // 14: bascule.v1.DescribeQueueResponse
-	(*PutQueuePolicyRequest)(nil),              // 15: bascule.v1.PutQueuePolicyRequest
-	(*PutQueuePolicyResponse)(nil),             // 16: bascule.v1.PutQueuePolicyResponse
-	(*DeleteQueuePolicyRequest)(nil),           // 17: bascule.v1.DeleteQueuePolicyRequest
-	(*DeleteQueuePolicyResponse)(nil),          // 18: bascule.v1.DeleteQueuePolicyResponse
-	(*ListQueuesRequest)(nil),                  // 19: bascule.v1.ListQueuesRequest
-	(*ListQueuesResponse)(nil),                 // 20: bascule.v1.ListQueuesResponse
-	(*QueueCounts)(nil),                        // 21: bascule.v1.QueueCounts
-	(*ReceiveMessageRequest)(nil),              // 22: bascule.v1.ReceiveMessageRequest
-	(*ReceiveMessageResponse)(nil),             // 23: bascule.v1.ReceiveMessageResponse
-	(*QueueMessage)(nil),                       // 24: bascule.v1.QueueMessage
-	(*DeleteMessageRequest)(nil),               // 25: bascule.v1.DeleteMessageRequest
-	(*DeleteMessageResponse)(nil),              // 26: bascule.v1.DeleteMessageResponse
-	(*DeleteMessageResult)(nil),                // 27: bascule.v1.DeleteMessageResult
-	(*ChangeMessageVisibilityRequest)(nil),     // 28: bascule.v1.ChangeMessageVisibilityRequest
-	(*ChangeMessageVisibilityResponse)(nil),    // 29: bascule.v1.ChangeMessageVisibilityResponse
-	(*SubscribeRequest)(nil),                   // 30: bascule.v1.SubscribeRequest
-	(*SubscribeStart)(nil),                     // 31: bascule.v1.SubscribeStart
-	(*SubscribeCredit)(nil),                    // 32: bascule.v1.SubscribeCredit
-	(*SubscribeAck)(nil),                       // 33: bascule.v1.SubscribeAck
-	(*SubscribeNack)(nil),                      // 34: bascule.v1.SubscribeNack
-	(*SubscribeExtend)(nil),                    // 35: bascule.v1.SubscribeExtend
-	(*SubscribeResponse)(nil),                  // 36: bascule.v1.SubscribeResponse
-	(*SubscribeMessages)(nil),                  // 37: bascule.v1.SubscribeMessages
-	(*SubscribeSettled)(nil),                   // 38: bascule.v1.SubscribeSettled
-	(*SettledReceipt)(nil),                     // 39: bascule.v1.SettledReceipt
-	(*SubscribeState)(nil),                     // 40: bascule.v1.SubscribeState
-	(*MessageAttribute)(nil),                   // 41: bascule.v1.MessageAttribute
-	(*SendMessageRequest)(nil),                 // 42: bascule.v1.SendMessageRequest
-	(*SendMessageEntry)(nil),                   // 43: bascule.v1.SendMessageEntry
-	(*SendMessageResponse)(nil),                // 44: bascule.v1.SendMessageResponse
-	(*SendMessageResult)(nil),                  // 45: bascule.v1.SendMessageResult
-	(*GetQueueArnRequest)(nil),                 // 46: bascule.v1.GetQueueArnRequest
-	(*GetQueueArnResponse)(nil),                // 47: bascule.v1.GetQueueArnResponse
-	(*TagQueueRequest)(nil),                    // 48: bascule.v1.TagQueueRequest
-	(*TagQueueResponse)(nil),                   // 49: bascule.v1.TagQueueResponse
-	(*UntagQueueRequest)(nil),                  // 50: bascule.v1.UntagQueueRequest
-	(*UntagQueueResponse)(nil),                 // 51: bascule.v1.UntagQueueResponse
-	(*ListQueueTagsRequest)(nil),               // 52: bascule.v1.ListQueueTagsRequest
-	(*ListQueueTagsResponse)(nil),              // 53: bascule.v1.ListQueueTagsResponse
-	(*AddQueuePermissionRequest)(nil),          // 54: bascule.v1.AddQueuePermissionRequest
-	(*AddQueuePermissionResponse)(nil),         // 55: bascule.v1.AddQueuePermissionResponse
-	(*RemoveQueuePermissionRequest)(nil),       // 56: bascule.v1.RemoveQueuePermissionRequest
-	(*RemoveQueuePermissionResponse)(nil),      // 57: bascule.v1.RemoveQueuePermissionResponse
-	(*ListDeadLetterSourceQueuesRequest)(nil),  // 58: bascule.v1.ListDeadLetterSourceQueuesRequest
-	(*ListDeadLetterSourceQueuesResponse)(nil), // 59: bascule.v1.ListDeadLetterSourceQueuesResponse
-	(*MessageMoveTask)(nil),                    // 60: bascule.v1.MessageMoveTask
-	(*StartMessageMoveTaskRequest)(nil),        // 61: bascule.v1.StartMessageMoveTaskRequest
-	(*StartMessageMoveTaskResponse)(nil),       // 62: bascule.v1.StartMessageMoveTaskResponse
-	(*CancelMessageMoveTaskRequest)(nil),       // 63: bascule.v1.CancelMessageMoveTaskRequest
-	(*CancelMessageMoveTaskResponse)(nil),      // 64: bascule.v1.CancelMessageMoveTaskResponse
-	(*ListMessageMoveTasksRequest)(nil),        // 65: bascule.v1.ListMessageMoveTasksRequest
-	(*ListMessageMoveTasksResponse)(nil),       // 66: bascule.v1.ListMessageMoveTasksResponse
-	nil,                                        // 67: bascule.v1.CreateQueueRequest.TagsEntry
-	nil,                                        // 68: bascule.v1.QueueMessage.AttributesEntry
-	nil,                                        // 69: bascule.v1.QueueMessage.MessageAttributesEntry
-	nil,                                        // 70: bascule.v1.SendMessageEntry.MessageAttributesEntry
-	nil,                                        // 71: bascule.v1.TagQueueRequest.TagsEntry
-	nil,                                        // 72: bascule.v1.ListQueueTagsResponse.TagsEntry
-	(*timestamppb.Timestamp)(nil),              // 73: google.protobuf.Timestamp
-	(*Warning)(nil),                            // 74: bascule.v1.Warning
-	(*PolicyWarning)(nil),                      // 75: bascule.v1.PolicyWarning
+	(QueueProblem)(0),                          // 0: bascule.v1.QueueProblem
+	(SubscriptionState)(0),                     // 1: bascule.v1.SubscriptionState
+	(MoveTaskStatus)(0),                        // 2: bascule.v1.MoveTaskStatus
+	(*Queue)(nil),                              // 3: bascule.v1.Queue
+	(*RedriveAllowPolicy)(nil),                 // 4: bascule.v1.RedriveAllowPolicy
+	(*RedrivePolicy)(nil),                      // 5: bascule.v1.RedrivePolicy
+	(*CreateQueueRequest)(nil),                 // 6: bascule.v1.CreateQueueRequest
+	(*CreateQueueResponse)(nil),                // 7: bascule.v1.CreateQueueResponse
+	(*UpdateQueueRequest)(nil),                 // 8: bascule.v1.UpdateQueueRequest
+	(*UpdateQueueResponse)(nil),                // 9: bascule.v1.UpdateQueueResponse
+	(*DeleteQueueRequest)(nil),                 // 10: bascule.v1.DeleteQueueRequest
+	(*DeleteQueueResponse)(nil),                // 11: bascule.v1.DeleteQueueResponse
+	(*PurgeQueueRequest)(nil),                  // 12: bascule.v1.PurgeQueueRequest
+	(*PurgeQueueResponse)(nil),                 // 13: bascule.v1.PurgeQueueResponse
+	(*DescribeQueueRequest)(nil),               // 14: bascule.v1.DescribeQueueRequest
+	(*DescribeQueueResponse)(nil),              // 15: bascule.v1.DescribeQueueResponse
+	(*PutQueuePolicyRequest)(nil),              // 16: bascule.v1.PutQueuePolicyRequest
+	(*PutQueuePolicyResponse)(nil),             // 17: bascule.v1.PutQueuePolicyResponse
+	(*DeleteQueuePolicyRequest)(nil),           // 18: bascule.v1.DeleteQueuePolicyRequest
+	(*DeleteQueuePolicyResponse)(nil),          // 19: bascule.v1.DeleteQueuePolicyResponse
+	(*ListQueuesRequest)(nil),                  // 20: bascule.v1.ListQueuesRequest
+	(*ListQueuesResponse)(nil),                 // 21: bascule.v1.ListQueuesResponse
+	(*QueueCounts)(nil),                        // 22: bascule.v1.QueueCounts
+	(*ReceiveMessageRequest)(nil),              // 23: bascule.v1.ReceiveMessageRequest
+	(*ReceiveMessageResponse)(nil),             // 24: bascule.v1.ReceiveMessageResponse
+	(*QueueMessage)(nil),                       // 25: bascule.v1.QueueMessage
+	(*FailMessageRequest)(nil),                 // 26: bascule.v1.FailMessageRequest
+	(*FailMessageResponse)(nil),                // 27: bascule.v1.FailMessageResponse
+	(*PeekMessagesRequest)(nil),                // 28: bascule.v1.PeekMessagesRequest
+	(*PeekMessagesResponse)(nil),               // 29: bascule.v1.PeekMessagesResponse
+	(*PeekedMessage)(nil),                      // 30: bascule.v1.PeekedMessage
+	(*DescribeQueueStatusRequest)(nil),         // 31: bascule.v1.DescribeQueueStatusRequest
+	(*DescribeQueueStatusResponse)(nil),        // 32: bascule.v1.DescribeQueueStatusResponse
+	(*QueueStatus)(nil),                        // 33: bascule.v1.QueueStatus
+	(*QueueConsumer)(nil),                      // 34: bascule.v1.QueueConsumer
+	(*DeleteMessageRequest)(nil),               // 35: bascule.v1.DeleteMessageRequest
+	(*DeleteMessageResponse)(nil),              // 36: bascule.v1.DeleteMessageResponse
+	(*DeleteMessageResult)(nil),                // 37: bascule.v1.DeleteMessageResult
+	(*ChangeMessageVisibilityRequest)(nil),     // 38: bascule.v1.ChangeMessageVisibilityRequest
+	(*ChangeMessageVisibilityResponse)(nil),    // 39: bascule.v1.ChangeMessageVisibilityResponse
+	(*SubscribeRequest)(nil),                   // 40: bascule.v1.SubscribeRequest
+	(*SubscribeStart)(nil),                     // 41: bascule.v1.SubscribeStart
+	(*SubscribeCredit)(nil),                    // 42: bascule.v1.SubscribeCredit
+	(*SubscribeAck)(nil),                       // 43: bascule.v1.SubscribeAck
+	(*SubscribeNack)(nil),                      // 44: bascule.v1.SubscribeNack
+	(*SubscribeExtend)(nil),                    // 45: bascule.v1.SubscribeExtend
+	(*SubscribeResponse)(nil),                  // 46: bascule.v1.SubscribeResponse
+	(*SubscribeMessages)(nil),                  // 47: bascule.v1.SubscribeMessages
+	(*SubscribeSettled)(nil),                   // 48: bascule.v1.SubscribeSettled
+	(*SettledReceipt)(nil),                     // 49: bascule.v1.SettledReceipt
+	(*SubscribeState)(nil),                     // 50: bascule.v1.SubscribeState
+	(*MessageAttribute)(nil),                   // 51: bascule.v1.MessageAttribute
+	(*SendMessageRequest)(nil),                 // 52: bascule.v1.SendMessageRequest
+	(*SendMessageEntry)(nil),                   // 53: bascule.v1.SendMessageEntry
+	(*SendMessageResponse)(nil),                // 54: bascule.v1.SendMessageResponse
+	(*SendMessageResult)(nil),                  // 55: bascule.v1.SendMessageResult
+	(*GetQueueArnRequest)(nil),                 // 56: bascule.v1.GetQueueArnRequest
+	(*GetQueueArnResponse)(nil),                // 57: bascule.v1.GetQueueArnResponse
+	(*TagQueueRequest)(nil),                    // 58: bascule.v1.TagQueueRequest
+	(*TagQueueResponse)(nil),                   // 59: bascule.v1.TagQueueResponse
+	(*UntagQueueRequest)(nil),                  // 60: bascule.v1.UntagQueueRequest
+	(*UntagQueueResponse)(nil),                 // 61: bascule.v1.UntagQueueResponse
+	(*ListQueueTagsRequest)(nil),               // 62: bascule.v1.ListQueueTagsRequest
+	(*ListQueueTagsResponse)(nil),              // 63: bascule.v1.ListQueueTagsResponse
+	(*AddQueuePermissionRequest)(nil),          // 64: bascule.v1.AddQueuePermissionRequest
+	(*AddQueuePermissionResponse)(nil),         // 65: bascule.v1.AddQueuePermissionResponse
+	(*RemoveQueuePermissionRequest)(nil),       // 66: bascule.v1.RemoveQueuePermissionRequest
+	(*RemoveQueuePermissionResponse)(nil),      // 67: bascule.v1.RemoveQueuePermissionResponse
+	(*ListDeadLetterSourceQueuesRequest)(nil),  // 68: bascule.v1.ListDeadLetterSourceQueuesRequest
+	(*ListDeadLetterSourceQueuesResponse)(nil), // 69: bascule.v1.ListDeadLetterSourceQueuesResponse
+	(*MessageMoveTask)(nil),                    // 70: bascule.v1.MessageMoveTask
+	(*StartMessageMoveTaskRequest)(nil),        // 71: bascule.v1.StartMessageMoveTaskRequest
+	(*StartMessageMoveTaskResponse)(nil),       // 72: bascule.v1.StartMessageMoveTaskResponse
+	(*CancelMessageMoveTaskRequest)(nil),       // 73: bascule.v1.CancelMessageMoveTaskRequest
+	(*CancelMessageMoveTaskResponse)(nil),      // 74: bascule.v1.CancelMessageMoveTaskResponse
+	(*ListMessageMoveTasksRequest)(nil),        // 75: bascule.v1.ListMessageMoveTasksRequest
+	(*ListMessageMoveTasksResponse)(nil),       // 76: bascule.v1.ListMessageMoveTasksResponse
+	nil,                                        // 77: bascule.v1.CreateQueueRequest.TagsEntry
+	nil,                                        // 78: bascule.v1.QueueMessage.AttributesEntry
+	nil,                                        // 79: bascule.v1.QueueMessage.MessageAttributesEntry
+	nil,                                        // 80: bascule.v1.SendMessageEntry.MessageAttributesEntry
+	nil,                                        // 81: bascule.v1.TagQueueRequest.TagsEntry
+	nil,                                        // 82: bascule.v1.ListQueueTagsResponse.TagsEntry
+	(*timestamppb.Timestamp)(nil),              // 83: google.protobuf.Timestamp
+	(*Warning)(nil),                            // 84: bascule.v1.Warning
+	(*PolicyWarning)(nil),                      // 85: bascule.v1.PolicyWarning
 }
 var file_bascule_v1_queues_proto_depIdxs = []int32{
-	4,  // 0: bascule.v1.Queue.redrive_policy:type_name -> bascule.v1.RedrivePolicy
-	73, // 1: bascule.v1.Queue.creation_time:type_name -> google.protobuf.Timestamp
-	3,  // 2: bascule.v1.Queue.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
-	73, // 3: bascule.v1.Queue.last_modified_time:type_name -> google.protobuf.Timestamp
-	4,  // 4: bascule.v1.CreateQueueRequest.redrive_policy:type_name -> bascule.v1.RedrivePolicy
-	67, // 5: bascule.v1.CreateQueueRequest.tags:type_name -> bascule.v1.CreateQueueRequest.TagsEntry
-	3,  // 6: bascule.v1.CreateQueueRequest.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
-	2,  // 7: bascule.v1.CreateQueueResponse.queue:type_name -> bascule.v1.Queue
-	4,  // 8: bascule.v1.UpdateQueueRequest.redrive_policy:type_name -> bascule.v1.RedrivePolicy
-	3,  // 9: bascule.v1.UpdateQueueRequest.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
-	2,  // 10: bascule.v1.UpdateQueueResponse.queue:type_name -> bascule.v1.Queue
-	74, // 11: bascule.v1.UpdateQueueResponse.warnings:type_name -> bascule.v1.Warning
-	74, // 12: bascule.v1.DeleteQueueResponse.warnings:type_name -> bascule.v1.Warning
-	2,  // 13: bascule.v1.DescribeQueueResponse.queue:type_name -> bascule.v1.Queue
-	2,  // 14: bascule.v1.PutQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
-	75, // 15: bascule.v1.PutQueuePolicyResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	2,  // 16: bascule.v1.DeleteQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
-	2,  // 17: bascule.v1.ListQueuesResponse.queues:type_name -> bascule.v1.Queue
-	21, // 18: bascule.v1.ListQueuesResponse.counts:type_name -> bascule.v1.QueueCounts
-	24, // 19: bascule.v1.ReceiveMessageResponse.messages:type_name -> bascule.v1.QueueMessage
-	73, // 20: bascule.v1.QueueMessage.sent_time:type_name -> google.protobuf.Timestamp
-	73, // 21: bascule.v1.QueueMessage.first_received_time:type_name -> google.protobuf.Timestamp
-	68, // 22: bascule.v1.QueueMessage.attributes:type_name -> bascule.v1.QueueMessage.AttributesEntry
-	69, // 23: bascule.v1.QueueMessage.message_attributes:type_name -> bascule.v1.QueueMessage.MessageAttributesEntry
-	27, // 24: bascule.v1.DeleteMessageResponse.results:type_name -> bascule.v1.DeleteMessageResult
-	31, // 25: bascule.v1.SubscribeRequest.start:type_name -> bascule.v1.SubscribeStart
-	32, // 26: bascule.v1.SubscribeRequest.credit:type_name -> bascule.v1.SubscribeCredit
-	33, // 27: bascule.v1.SubscribeRequest.ack:type_name -> bascule.v1.SubscribeAck
-	34, // 28: bascule.v1.SubscribeRequest.nack:type_name -> bascule.v1.SubscribeNack
-	35, // 29: bascule.v1.SubscribeRequest.extend:type_name -> bascule.v1.SubscribeExtend
-	37, // 30: bascule.v1.SubscribeResponse.messages:type_name -> bascule.v1.SubscribeMessages
-	38, // 31: bascule.v1.SubscribeResponse.settled:type_name -> bascule.v1.SubscribeSettled
-	40, // 32: bascule.v1.SubscribeResponse.state:type_name -> bascule.v1.SubscribeState
-	24, // 33: bascule.v1.SubscribeMessages.messages:type_name -> bascule.v1.QueueMessage
-	39, // 34: bascule.v1.SubscribeSettled.results:type_name -> bascule.v1.SettledReceipt
-	0,  // 35: bascule.v1.SubscribeState.state:type_name -> bascule.v1.SubscriptionState
-	43, // 36: bascule.v1.SendMessageRequest.entries:type_name -> bascule.v1.SendMessageEntry
-	70, // 37: bascule.v1.SendMessageEntry.message_attributes:type_name -> bascule.v1.SendMessageEntry.MessageAttributesEntry
-	45, // 38: bascule.v1.SendMessageResponse.results:type_name -> bascule.v1.SendMessageResult
-	71, // 39: bascule.v1.TagQueueRequest.tags:type_name -> bascule.v1.TagQueueRequest.TagsEntry
-	72, // 40: bascule.v1.ListQueueTagsResponse.tags:type_name -> bascule.v1.ListQueueTagsResponse.TagsEntry
-	75, // 41: bascule.v1.AddQueuePermissionResponse.warnings:type_name -> bascule.v1.PolicyWarning
-	1,  // 42: bascule.v1.MessageMoveTask.status:type_name -> bascule.v1.MoveTaskStatus
-	73, // 43: bascule.v1.MessageMoveTask.start_time:type_name -> google.protobuf.Timestamp
-	60, // 44: bascule.v1.StartMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
-	60, // 45: bascule.v1.CancelMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
-	60, // 46: bascule.v1.ListMessageMoveTasksResponse.tasks:type_name -> bascule.v1.MessageMoveTask
-	41, // 47: bascule.v1.QueueMessage.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
-	41, // 48: bascule.v1.SendMessageEntry.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
-	5,  // 49: bascule.v1.Queues.CreateQueue:input_type -> bascule.v1.CreateQueueRequest
-	7,  // 50: bascule.v1.Queues.UpdateQueue:input_type -> bascule.v1.UpdateQueueRequest
-	9,  // 51: bascule.v1.Queues.DeleteQueue:input_type -> bascule.v1.DeleteQueueRequest
-	11, // 52: bascule.v1.Queues.PurgeQueue:input_type -> bascule.v1.PurgeQueueRequest
-	13, // 53: bascule.v1.Queues.DescribeQueue:input_type -> bascule.v1.DescribeQueueRequest
-	19, // 54: bascule.v1.Queues.ListQueues:input_type -> bascule.v1.ListQueuesRequest
-	15, // 55: bascule.v1.Queues.PutQueuePolicy:input_type -> bascule.v1.PutQueuePolicyRequest
-	17, // 56: bascule.v1.Queues.DeleteQueuePolicy:input_type -> bascule.v1.DeleteQueuePolicyRequest
-	22, // 57: bascule.v1.Queues.ReceiveMessage:input_type -> bascule.v1.ReceiveMessageRequest
-	25, // 58: bascule.v1.Queues.DeleteMessage:input_type -> bascule.v1.DeleteMessageRequest
-	28, // 59: bascule.v1.Queues.ChangeMessageVisibility:input_type -> bascule.v1.ChangeMessageVisibilityRequest
-	30, // 60: bascule.v1.Queues.Subscribe:input_type -> bascule.v1.SubscribeRequest
-	42, // 61: bascule.v1.Queues.SendMessage:input_type -> bascule.v1.SendMessageRequest
-	46, // 62: bascule.v1.Queues.GetQueueArn:input_type -> bascule.v1.GetQueueArnRequest
-	48, // 63: bascule.v1.Queues.TagQueue:input_type -> bascule.v1.TagQueueRequest
-	50, // 64: bascule.v1.Queues.UntagQueue:input_type -> bascule.v1.UntagQueueRequest
-	52, // 65: bascule.v1.Queues.ListQueueTags:input_type -> bascule.v1.ListQueueTagsRequest
-	54, // 66: bascule.v1.Queues.AddQueuePermission:input_type -> bascule.v1.AddQueuePermissionRequest
-	56, // 67: bascule.v1.Queues.RemoveQueuePermission:input_type -> bascule.v1.RemoveQueuePermissionRequest
-	58, // 68: bascule.v1.Queues.ListDeadLetterSourceQueues:input_type -> bascule.v1.ListDeadLetterSourceQueuesRequest
-	61, // 69: bascule.v1.Queues.StartMessageMoveTask:input_type -> bascule.v1.StartMessageMoveTaskRequest
-	63, // 70: bascule.v1.Queues.CancelMessageMoveTask:input_type -> bascule.v1.CancelMessageMoveTaskRequest
-	65, // 71: bascule.v1.Queues.ListMessageMoveTasks:input_type -> bascule.v1.ListMessageMoveTasksRequest
-	6,  // 72: bascule.v1.Queues.CreateQueue:output_type -> bascule.v1.CreateQueueResponse
-	8,  // 73: bascule.v1.Queues.UpdateQueue:output_type -> bascule.v1.UpdateQueueResponse
-	10, // 74: bascule.v1.Queues.DeleteQueue:output_type -> bascule.v1.DeleteQueueResponse
-	12, // 75: bascule.v1.Queues.PurgeQueue:output_type -> bascule.v1.PurgeQueueResponse
-	14, // 76: bascule.v1.Queues.DescribeQueue:output_type -> bascule.v1.DescribeQueueResponse
-	20, // 77: bascule.v1.Queues.ListQueues:output_type -> bascule.v1.ListQueuesResponse
-	16, // 78: bascule.v1.Queues.PutQueuePolicy:output_type -> bascule.v1.PutQueuePolicyResponse
-	18, // 79: bascule.v1.Queues.DeleteQueuePolicy:output_type -> bascule.v1.DeleteQueuePolicyResponse
-	23, // 80: bascule.v1.Queues.ReceiveMessage:output_type -> bascule.v1.ReceiveMessageResponse
-	26, // 81: bascule.v1.Queues.DeleteMessage:output_type -> bascule.v1.DeleteMessageResponse
-	29, // 82: bascule.v1.Queues.ChangeMessageVisibility:output_type -> bascule.v1.ChangeMessageVisibilityResponse
-	36, // 83: bascule.v1.Queues.Subscribe:output_type -> bascule.v1.SubscribeResponse
-	44, // 84: bascule.v1.Queues.SendMessage:output_type -> bascule.v1.SendMessageResponse
-	47, // 85: bascule.v1.Queues.GetQueueArn:output_type -> bascule.v1.GetQueueArnResponse
-	49, // 86: bascule.v1.Queues.TagQueue:output_type -> bascule.v1.TagQueueResponse
-	51, // 87: bascule.v1.Queues.UntagQueue:output_type -> bascule.v1.UntagQueueResponse
-	53, // 88: bascule.v1.Queues.ListQueueTags:output_type -> bascule.v1.ListQueueTagsResponse
-	55, // 89: bascule.v1.Queues.AddQueuePermission:output_type -> bascule.v1.AddQueuePermissionResponse
-	57, // 90: bascule.v1.Queues.RemoveQueuePermission:output_type -> bascule.v1.RemoveQueuePermissionResponse
-	59, // 91: bascule.v1.Queues.ListDeadLetterSourceQueues:output_type -> bascule.v1.ListDeadLetterSourceQueuesResponse
-	62, // 92: bascule.v1.Queues.StartMessageMoveTask:output_type -> bascule.v1.StartMessageMoveTaskResponse
-	64, // 93: bascule.v1.Queues.CancelMessageMoveTask:output_type -> bascule.v1.CancelMessageMoveTaskResponse
-	66, // 94: bascule.v1.Queues.ListMessageMoveTasks:output_type -> bascule.v1.ListMessageMoveTasksResponse
-	72, // [72:95] is the sub-list for method output_type
-	49, // [49:72] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	5,  // 0: bascule.v1.Queue.redrive_policy:type_name -> bascule.v1.RedrivePolicy
+	83, // 1: bascule.v1.Queue.creation_time:type_name -> google.protobuf.Timestamp
+	4,  // 2: bascule.v1.Queue.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
+	83, // 3: bascule.v1.Queue.last_modified_time:type_name -> google.protobuf.Timestamp
+	5,  // 4: bascule.v1.CreateQueueRequest.redrive_policy:type_name -> bascule.v1.RedrivePolicy
+	77, // 5: bascule.v1.CreateQueueRequest.tags:type_name -> bascule.v1.CreateQueueRequest.TagsEntry
+	4,  // 6: bascule.v1.CreateQueueRequest.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
+	3,  // 7: bascule.v1.CreateQueueResponse.queue:type_name -> bascule.v1.Queue
+	5,  // 8: bascule.v1.UpdateQueueRequest.redrive_policy:type_name -> bascule.v1.RedrivePolicy
+	4,  // 9: bascule.v1.UpdateQueueRequest.redrive_allow_policy:type_name -> bascule.v1.RedriveAllowPolicy
+	3,  // 10: bascule.v1.UpdateQueueResponse.queue:type_name -> bascule.v1.Queue
+	84, // 11: bascule.v1.UpdateQueueResponse.warnings:type_name -> bascule.v1.Warning
+	84, // 12: bascule.v1.DeleteQueueResponse.warnings:type_name -> bascule.v1.Warning
+	3,  // 13: bascule.v1.DescribeQueueResponse.queue:type_name -> bascule.v1.Queue
+	3,  // 14: bascule.v1.PutQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
+	85, // 15: bascule.v1.PutQueuePolicyResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	3,  // 16: bascule.v1.DeleteQueuePolicyResponse.queue:type_name -> bascule.v1.Queue
+	3,  // 17: bascule.v1.ListQueuesResponse.queues:type_name -> bascule.v1.Queue
+	22, // 18: bascule.v1.ListQueuesResponse.counts:type_name -> bascule.v1.QueueCounts
+	33, // 19: bascule.v1.ListQueuesResponse.statuses:type_name -> bascule.v1.QueueStatus
+	25, // 20: bascule.v1.ReceiveMessageResponse.messages:type_name -> bascule.v1.QueueMessage
+	83, // 21: bascule.v1.QueueMessage.sent_time:type_name -> google.protobuf.Timestamp
+	83, // 22: bascule.v1.QueueMessage.first_received_time:type_name -> google.protobuf.Timestamp
+	78, // 23: bascule.v1.QueueMessage.attributes:type_name -> bascule.v1.QueueMessage.AttributesEntry
+	79, // 24: bascule.v1.QueueMessage.message_attributes:type_name -> bascule.v1.QueueMessage.MessageAttributesEntry
+	84, // 25: bascule.v1.FailMessageResponse.warnings:type_name -> bascule.v1.Warning
+	30, // 26: bascule.v1.PeekMessagesResponse.messages:type_name -> bascule.v1.PeekedMessage
+	25, // 27: bascule.v1.PeekedMessage.message:type_name -> bascule.v1.QueueMessage
+	83, // 28: bascule.v1.PeekedMessage.hidden_until_time:type_name -> google.protobuf.Timestamp
+	22, // 29: bascule.v1.DescribeQueueStatusResponse.counts:type_name -> bascule.v1.QueueCounts
+	33, // 30: bascule.v1.DescribeQueueStatusResponse.status:type_name -> bascule.v1.QueueStatus
+	0,  // 31: bascule.v1.QueueStatus.problem:type_name -> bascule.v1.QueueProblem
+	34, // 32: bascule.v1.QueueStatus.consumers:type_name -> bascule.v1.QueueConsumer
+	83, // 33: bascule.v1.QueueConsumer.last_seen_time:type_name -> google.protobuf.Timestamp
+	37, // 34: bascule.v1.DeleteMessageResponse.results:type_name -> bascule.v1.DeleteMessageResult
+	41, // 35: bascule.v1.SubscribeRequest.start:type_name -> bascule.v1.SubscribeStart
+	42, // 36: bascule.v1.SubscribeRequest.credit:type_name -> bascule.v1.SubscribeCredit
+	43, // 37: bascule.v1.SubscribeRequest.ack:type_name -> bascule.v1.SubscribeAck
+	44, // 38: bascule.v1.SubscribeRequest.nack:type_name -> bascule.v1.SubscribeNack
+	45, // 39: bascule.v1.SubscribeRequest.extend:type_name -> bascule.v1.SubscribeExtend
+	47, // 40: bascule.v1.SubscribeResponse.messages:type_name -> bascule.v1.SubscribeMessages
+	48, // 41: bascule.v1.SubscribeResponse.settled:type_name -> bascule.v1.SubscribeSettled
+	50, // 42: bascule.v1.SubscribeResponse.state:type_name -> bascule.v1.SubscribeState
+	25, // 43: bascule.v1.SubscribeMessages.messages:type_name -> bascule.v1.QueueMessage
+	49, // 44: bascule.v1.SubscribeSettled.results:type_name -> bascule.v1.SettledReceipt
+	1,  // 45: bascule.v1.SubscribeState.state:type_name -> bascule.v1.SubscriptionState
+	53, // 46: bascule.v1.SendMessageRequest.entries:type_name -> bascule.v1.SendMessageEntry
+	80, // 47: bascule.v1.SendMessageEntry.message_attributes:type_name -> bascule.v1.SendMessageEntry.MessageAttributesEntry
+	55, // 48: bascule.v1.SendMessageResponse.results:type_name -> bascule.v1.SendMessageResult
+	81, // 49: bascule.v1.TagQueueRequest.tags:type_name -> bascule.v1.TagQueueRequest.TagsEntry
+	82, // 50: bascule.v1.ListQueueTagsResponse.tags:type_name -> bascule.v1.ListQueueTagsResponse.TagsEntry
+	85, // 51: bascule.v1.AddQueuePermissionResponse.warnings:type_name -> bascule.v1.PolicyWarning
+	2,  // 52: bascule.v1.MessageMoveTask.status:type_name -> bascule.v1.MoveTaskStatus
+	83, // 53: bascule.v1.MessageMoveTask.start_time:type_name -> google.protobuf.Timestamp
+	70, // 54: bascule.v1.StartMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
+	70, // 55: bascule.v1.CancelMessageMoveTaskResponse.task:type_name -> bascule.v1.MessageMoveTask
+	70, // 56: bascule.v1.ListMessageMoveTasksResponse.tasks:type_name -> bascule.v1.MessageMoveTask
+	51, // 57: bascule.v1.QueueMessage.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
+	51, // 58: bascule.v1.SendMessageEntry.MessageAttributesEntry.value:type_name -> bascule.v1.MessageAttribute
+	6,  // 59: bascule.v1.Queues.CreateQueue:input_type -> bascule.v1.CreateQueueRequest
+	8,  // 60: bascule.v1.Queues.UpdateQueue:input_type -> bascule.v1.UpdateQueueRequest
+	10, // 61: bascule.v1.Queues.DeleteQueue:input_type -> bascule.v1.DeleteQueueRequest
+	12, // 62: bascule.v1.Queues.PurgeQueue:input_type -> bascule.v1.PurgeQueueRequest
+	14, // 63: bascule.v1.Queues.DescribeQueue:input_type -> bascule.v1.DescribeQueueRequest
+	20, // 64: bascule.v1.Queues.ListQueues:input_type -> bascule.v1.ListQueuesRequest
+	16, // 65: bascule.v1.Queues.PutQueuePolicy:input_type -> bascule.v1.PutQueuePolicyRequest
+	18, // 66: bascule.v1.Queues.DeleteQueuePolicy:input_type -> bascule.v1.DeleteQueuePolicyRequest
+	23, // 67: bascule.v1.Queues.ReceiveMessage:input_type -> bascule.v1.ReceiveMessageRequest
+	35, // 68: bascule.v1.Queues.DeleteMessage:input_type -> bascule.v1.DeleteMessageRequest
+	38, // 69: bascule.v1.Queues.ChangeMessageVisibility:input_type -> bascule.v1.ChangeMessageVisibilityRequest
+	26, // 70: bascule.v1.Queues.FailMessage:input_type -> bascule.v1.FailMessageRequest
+	28, // 71: bascule.v1.Queues.PeekMessages:input_type -> bascule.v1.PeekMessagesRequest
+	31, // 72: bascule.v1.Queues.DescribeQueueStatus:input_type -> bascule.v1.DescribeQueueStatusRequest
+	40, // 73: bascule.v1.Queues.Subscribe:input_type -> bascule.v1.SubscribeRequest
+	52, // 74: bascule.v1.Queues.SendMessage:input_type -> bascule.v1.SendMessageRequest
+	56, // 75: bascule.v1.Queues.GetQueueArn:input_type -> bascule.v1.GetQueueArnRequest
+	58, // 76: bascule.v1.Queues.TagQueue:input_type -> bascule.v1.TagQueueRequest
+	60, // 77: bascule.v1.Queues.UntagQueue:input_type -> bascule.v1.UntagQueueRequest
+	62, // 78: bascule.v1.Queues.ListQueueTags:input_type -> bascule.v1.ListQueueTagsRequest
+	64, // 79: bascule.v1.Queues.AddQueuePermission:input_type -> bascule.v1.AddQueuePermissionRequest
+	66, // 80: bascule.v1.Queues.RemoveQueuePermission:input_type -> bascule.v1.RemoveQueuePermissionRequest
+	68, // 81: bascule.v1.Queues.ListDeadLetterSourceQueues:input_type -> bascule.v1.ListDeadLetterSourceQueuesRequest
+	71, // 82: bascule.v1.Queues.StartMessageMoveTask:input_type -> bascule.v1.StartMessageMoveTaskRequest
+	73, // 83: bascule.v1.Queues.CancelMessageMoveTask:input_type -> bascule.v1.CancelMessageMoveTaskRequest
+	75, // 84: bascule.v1.Queues.ListMessageMoveTasks:input_type -> bascule.v1.ListMessageMoveTasksRequest
+	7,  // 85: bascule.v1.Queues.CreateQueue:output_type -> bascule.v1.CreateQueueResponse
+	9,  // 86: bascule.v1.Queues.UpdateQueue:output_type -> bascule.v1.UpdateQueueResponse
+	11, // 87: bascule.v1.Queues.DeleteQueue:output_type -> bascule.v1.DeleteQueueResponse
+	13, // 88: bascule.v1.Queues.PurgeQueue:output_type -> bascule.v1.PurgeQueueResponse
+	15, // 89: bascule.v1.Queues.DescribeQueue:output_type -> bascule.v1.DescribeQueueResponse
+	21, // 90: bascule.v1.Queues.ListQueues:output_type -> bascule.v1.ListQueuesResponse
+	17, // 91: bascule.v1.Queues.PutQueuePolicy:output_type -> bascule.v1.PutQueuePolicyResponse
+	19, // 92: bascule.v1.Queues.DeleteQueuePolicy:output_type -> bascule.v1.DeleteQueuePolicyResponse
+	24, // 93: bascule.v1.Queues.ReceiveMessage:output_type -> bascule.v1.ReceiveMessageResponse
+	36, // 94: bascule.v1.Queues.DeleteMessage:output_type -> bascule.v1.DeleteMessageResponse
+	39, // 95: bascule.v1.Queues.ChangeMessageVisibility:output_type -> bascule.v1.ChangeMessageVisibilityResponse
+	27, // 96: bascule.v1.Queues.FailMessage:output_type -> bascule.v1.FailMessageResponse
+	29, // 97: bascule.v1.Queues.PeekMessages:output_type -> bascule.v1.PeekMessagesResponse
+	32, // 98: bascule.v1.Queues.DescribeQueueStatus:output_type -> bascule.v1.DescribeQueueStatusResponse
+	46, // 99: bascule.v1.Queues.Subscribe:output_type -> bascule.v1.SubscribeResponse
+	54, // 100: bascule.v1.Queues.SendMessage:output_type -> bascule.v1.SendMessageResponse
+	57, // 101: bascule.v1.Queues.GetQueueArn:output_type -> bascule.v1.GetQueueArnResponse
+	59, // 102: bascule.v1.Queues.TagQueue:output_type -> bascule.v1.TagQueueResponse
+	61, // 103: bascule.v1.Queues.UntagQueue:output_type -> bascule.v1.UntagQueueResponse
+	63, // 104: bascule.v1.Queues.ListQueueTags:output_type -> bascule.v1.ListQueueTagsResponse
+	65, // 105: bascule.v1.Queues.AddQueuePermission:output_type -> bascule.v1.AddQueuePermissionResponse
+	67, // 106: bascule.v1.Queues.RemoveQueuePermission:output_type -> bascule.v1.RemoveQueuePermissionResponse
+	69, // 107: bascule.v1.Queues.ListDeadLetterSourceQueues:output_type -> bascule.v1.ListDeadLetterSourceQueuesResponse
+	72, // 108: bascule.v1.Queues.StartMessageMoveTask:output_type -> bascule.v1.StartMessageMoveTaskResponse
+	74, // 109: bascule.v1.Queues.CancelMessageMoveTask:output_type -> bascule.v1.CancelMessageMoveTaskResponse
+	76, // 110: bascule.v1.Queues.ListMessageMoveTasks:output_type -> bascule.v1.ListMessageMoveTasksResponse
+	85, // [85:111] is the sub-list for method output_type
+	59, // [59:85] is the sub-list for method input_type
+	59, // [59:59] is the sub-list for extension type_name
+	59, // [59:59] is the sub-list for extension extendee
+	0,  // [0:59] is the sub-list for field type_name
 }
 
 func init() { file_bascule_v1_queues_proto_init() }
@@ -5829,28 +6717,30 @@ func file_bascule_v1_queues_proto_init() {
 	file_bascule_v1_queues_proto_msgTypes[12].OneofWrappers = []any{}
 	file_bascule_v1_queues_proto_msgTypes[19].OneofWrappers = []any{}
 	file_bascule_v1_queues_proto_msgTypes[20].OneofWrappers = []any{}
-	file_bascule_v1_queues_proto_msgTypes[28].OneofWrappers = []any{
+	file_bascule_v1_queues_proto_msgTypes[23].OneofWrappers = []any{}
+	file_bascule_v1_queues_proto_msgTypes[31].OneofWrappers = []any{}
+	file_bascule_v1_queues_proto_msgTypes[37].OneofWrappers = []any{
 		(*SubscribeRequest_Start)(nil),
 		(*SubscribeRequest_Credit)(nil),
 		(*SubscribeRequest_Ack)(nil),
 		(*SubscribeRequest_Nack)(nil),
 		(*SubscribeRequest_Extend)(nil),
 	}
-	file_bascule_v1_queues_proto_msgTypes[29].OneofWrappers = []any{}
-	file_bascule_v1_queues_proto_msgTypes[34].OneofWrappers = []any{
+	file_bascule_v1_queues_proto_msgTypes[38].OneofWrappers = []any{}
+	file_bascule_v1_queues_proto_msgTypes[43].OneofWrappers = []any{
 		(*SubscribeResponse_Messages)(nil),
 		(*SubscribeResponse_Settled)(nil),
 		(*SubscribeResponse_State)(nil),
 	}
-	file_bascule_v1_queues_proto_msgTypes[38].OneofWrappers = []any{}
-	file_bascule_v1_queues_proto_msgTypes[41].OneofWrappers = []any{}
+	file_bascule_v1_queues_proto_msgTypes[47].OneofWrappers = []any{}
+	file_bascule_v1_queues_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_bascule_v1_queues_proto_rawDesc), len(file_bascule_v1_queues_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   71,
+			NumEnums:      3,
+			NumMessages:   80,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

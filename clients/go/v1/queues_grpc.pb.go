@@ -32,6 +32,9 @@ const (
 	Queues_ReceiveMessage_FullMethodName             = "/bascule.v1.Queues/ReceiveMessage"
 	Queues_DeleteMessage_FullMethodName              = "/bascule.v1.Queues/DeleteMessage"
 	Queues_ChangeMessageVisibility_FullMethodName    = "/bascule.v1.Queues/ChangeMessageVisibility"
+	Queues_FailMessage_FullMethodName                = "/bascule.v1.Queues/FailMessage"
+	Queues_PeekMessages_FullMethodName               = "/bascule.v1.Queues/PeekMessages"
+	Queues_DescribeQueueStatus_FullMethodName        = "/bascule.v1.Queues/DescribeQueueStatus"
 	Queues_Subscribe_FullMethodName                  = "/bascule.v1.Queues/Subscribe"
 	Queues_SendMessage_FullMethodName                = "/bascule.v1.Queues/SendMessage"
 	Queues_GetQueueArn_FullMethodName                = "/bascule.v1.Queues/GetQueueArn"
@@ -92,6 +95,20 @@ type QueuesClient interface {
 	DeleteMessage(ctx context.Context, in *DeleteMessageRequest, opts ...grpc.CallOption) (*DeleteMessageResponse, error)
 	// Changes a message's visibility timeout. 0 seconds makes it visible immediately.
 	ChangeMessageVisibility(ctx context.Context, in *ChangeMessageVisibilityRequest, opts ...grpc.CallOption) (*ChangeMessageVisibilityResponse, error)
+	// Reports that a received message could not be processed, and says what happens to it next. The message keeps the
+	// error until it is deleted, also in a dead-letter queue. The action is `sqs:ChangeMessageVisibility`.
+	//
+	// While a cluster is upgraded from 0.4.0, the call only applies the delay, and the response has a warning.
+	FailMessage(ctx context.Context, in *FailMessageRequest, opts ...grpc.CallOption) (*FailMessageResponse, error)
+	// Returns a queue's oldest messages without receiving them, also those that are in flight or delayed. Nothing about
+	// them changes. It needs the same permissions as ReceiveMessage. Messages whose key cannot be used are left out.
+	PeekMessages(ctx context.Context, in *PeekMessagesRequest, opts ...grpc.CallOption) (*PeekMessagesResponse, error)
+	// Says who consumes a queue, how fast, and what is wrong with it. Any node answers, after asking all others. Only
+	// principals of the queue's own account can call it.
+	//
+	// Nodes keep this in memory, for an hour after a consumer's last call. A node knows at most 100 consumers of a
+	// queue, and 2,000 of an account.
+	DescribeQueueStatus(ctx context.Context, in *DescribeQueueStatusRequest, opts ...grpc.CallOption) (*DescribeQueueStatusResponse, error)
 	// Streams a queue's messages as they become visible, using one credit each. The client sends acks, nacks and
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
 	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
@@ -273,6 +290,36 @@ func (c *queuesClient) ChangeMessageVisibility(ctx context.Context, in *ChangeMe
 	return out, nil
 }
 
+func (c *queuesClient) FailMessage(ctx context.Context, in *FailMessageRequest, opts ...grpc.CallOption) (*FailMessageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(FailMessageResponse)
+	err := c.cc.Invoke(ctx, Queues_FailMessage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queuesClient) PeekMessages(ctx context.Context, in *PeekMessagesRequest, opts ...grpc.CallOption) (*PeekMessagesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PeekMessagesResponse)
+	err := c.cc.Invoke(ctx, Queues_PeekMessages_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *queuesClient) DescribeQueueStatus(ctx context.Context, in *DescribeQueueStatusRequest, opts ...grpc.CallOption) (*DescribeQueueStatusResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DescribeQueueStatusResponse)
+	err := c.cc.Invoke(ctx, Queues_DescribeQueueStatus_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *queuesClient) Subscribe(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[SubscribeRequest, SubscribeResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Queues_ServiceDesc.Streams[0], Queues_Subscribe_FullMethodName, cOpts...)
@@ -442,6 +489,20 @@ type QueuesServer interface {
 	DeleteMessage(context.Context, *DeleteMessageRequest) (*DeleteMessageResponse, error)
 	// Changes a message's visibility timeout. 0 seconds makes it visible immediately.
 	ChangeMessageVisibility(context.Context, *ChangeMessageVisibilityRequest) (*ChangeMessageVisibilityResponse, error)
+	// Reports that a received message could not be processed, and says what happens to it next. The message keeps the
+	// error until it is deleted, also in a dead-letter queue. The action is `sqs:ChangeMessageVisibility`.
+	//
+	// While a cluster is upgraded from 0.4.0, the call only applies the delay, and the response has a warning.
+	FailMessage(context.Context, *FailMessageRequest) (*FailMessageResponse, error)
+	// Returns a queue's oldest messages without receiving them, also those that are in flight or delayed. Nothing about
+	// them changes. It needs the same permissions as ReceiveMessage. Messages whose key cannot be used are left out.
+	PeekMessages(context.Context, *PeekMessagesRequest) (*PeekMessagesResponse, error)
+	// Says who consumes a queue, how fast, and what is wrong with it. Any node answers, after asking all others. Only
+	// principals of the queue's own account can call it.
+	//
+	// Nodes keep this in memory, for an hour after a consumer's last call. A node knows at most 100 consumers of a
+	// queue, and 2,000 of an account.
+	DescribeQueueStatus(context.Context, *DescribeQueueStatusRequest) (*DescribeQueueStatusResponse, error)
 	// Streams a queue's messages as they become visible, using one credit each. The client sends acks, nacks and
 	// extensions on the same stream. No deadline is needed. If the stream ends, unacknowledged messages reappear after
 	// their visibility timeout. A connection can have 64 streams (LIMIT_EXCEEDED), and a node 1,024 (OVERLOADED).
@@ -545,6 +606,15 @@ func (UnimplementedQueuesServer) DeleteMessage(context.Context, *DeleteMessageRe
 }
 func (UnimplementedQueuesServer) ChangeMessageVisibility(context.Context, *ChangeMessageVisibilityRequest) (*ChangeMessageVisibilityResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeMessageVisibility not implemented")
+}
+func (UnimplementedQueuesServer) FailMessage(context.Context, *FailMessageRequest) (*FailMessageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method FailMessage not implemented")
+}
+func (UnimplementedQueuesServer) PeekMessages(context.Context, *PeekMessagesRequest) (*PeekMessagesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PeekMessages not implemented")
+}
+func (UnimplementedQueuesServer) DescribeQueueStatus(context.Context, *DescribeQueueStatusRequest) (*DescribeQueueStatusResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DescribeQueueStatus not implemented")
 }
 func (UnimplementedQueuesServer) Subscribe(grpc.BidiStreamingServer[SubscribeRequest, SubscribeResponse]) error {
 	return status.Error(codes.Unimplemented, "method Subscribe not implemented")
@@ -797,6 +867,60 @@ func _Queues_ChangeMessageVisibility_Handler(srv interface{}, ctx context.Contex
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(QueuesServer).ChangeMessageVisibility(ctx, req.(*ChangeMessageVisibilityRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queues_FailMessage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FailMessageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).FailMessage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queues_FailMessage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).FailMessage(ctx, req.(*FailMessageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queues_PeekMessages_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PeekMessagesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).PeekMessages(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queues_PeekMessages_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).PeekMessages(ctx, req.(*PeekMessagesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Queues_DescribeQueueStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DescribeQueueStatusRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(QueuesServer).DescribeQueueStatus(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Queues_DescribeQueueStatus_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(QueuesServer).DescribeQueueStatus(ctx, req.(*DescribeQueueStatusRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -1056,6 +1180,18 @@ var Queues_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ChangeMessageVisibility",
 			Handler:    _Queues_ChangeMessageVisibility_Handler,
+		},
+		{
+			MethodName: "FailMessage",
+			Handler:    _Queues_FailMessage_Handler,
+		},
+		{
+			MethodName: "PeekMessages",
+			Handler:    _Queues_PeekMessages_Handler,
+		},
+		{
+			MethodName: "DescribeQueueStatus",
+			Handler:    _Queues_DescribeQueueStatus_Handler,
 		},
 		{
 			MethodName: "SendMessage",

@@ -1,9 +1,13 @@
+import bascule.client.Backoff;
 import bascule.client.BasculeException;
 import bascule.client.Client;
 import bascule.client.ConsumeOptions;
 import bascule.client.Context;
 import bascule.client.Deadlines;
+import bascule.client.GiveUpException;
+import bascule.client.Message;
 import bascule.client.Repeat;
+import bascule.client.RetryAfterException;
 import bascule.client.SubscribeOptions;
 import bascule.client.Subscription;
 import bascule.v1.EventsOuterClass.PutEventsRequest;
@@ -22,6 +26,8 @@ import java.io.PrintStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
@@ -35,6 +41,7 @@ final class Driver {
 
     private final Client client;
     private final List<Object> handled = new CopyOnWriteArrayList<>();
+    private final Map<String, Message> received = new HashMap<>();
     private Subscription subscription;
     private Thread worker;
     private Object consumed;
@@ -68,16 +75,38 @@ final class Driver {
                 case "describe_queue" -> describeQueue(request);
                 case "subscribe" -> subscribe(request);
                 case "receive" -> receive(request);
-                case "ack", "nack", "extend" -> settle(op, request);
+                case "ack", "nack", "extend", "retry_after", "give_up" -> settle(op, request);
                 case "close" -> close();
                 case "consume" -> startWorker(request);
                 case "handled" -> Map.of("messages", handled);
                 case "stop", "join" -> joinWorker("stop".equals(op));
+                case "remind" -> remind(request);
+                case "cancel_reminder" ->
+                    Map.of("existed", client.cancelReminder(text(request, "queue"), text(request, "name")));
                 default -> throw new IllegalArgumentException("the driver has no operation " + op);
             };
         } catch (BasculeException error) {
             return failure(error);
         }
+    }
+
+    private static String text(JsonObject request, String field) {
+        return request.get(field).getAsString();
+    }
+
+    private static Duration duration(JsonObject request, String field) {
+        return Duration.ofMillis(request.get(field).getAsLong());
+    }
+
+    private Object remind(JsonObject request) throws InterruptedException {
+        String queue = text(request, "queue");
+        String name = text(request, "name");
+        if (request.get("at_ms").isJsonNull()) {
+            client.remind(queue, name, duration(request, "delay_ms"), text(request, "body"));
+        } else {
+            client.remind(queue, name, Instant.ofEpochMilli(request.get("at_ms").getAsLong()), text(request, "body"));
+        }
+        return Map.of();
     }
 
     private Object put(JsonObject request) throws InterruptedException {
@@ -112,13 +141,15 @@ final class Driver {
     }
 
     private Object receive(JsonObject request) throws InterruptedException {
-        var message = subscription.receive(Duration.ofMillis(request.get("wait_ms").getAsLong()));
-        return Map.of("message", message.map(Driver::fields).orElse(JsonNull.INSTANCE));
+        var message = subscription.next(duration(request, "wait_ms"));
+        message.ifPresent(it -> received.put(it.proto().getReceiptHandle(), it));
+        return Map.of("message", message.map(it -> fields(it.proto())).orElse(JsonNull.INSTANCE));
     }
 
     private static Object fields(QueueMessage it) {
         return Map.of(
-                "body", it.getBody(), "receipt_handle", it.getReceiptHandle(), "receive_count", it.getReceiveCount());
+                "body", it.getBody(), "receipt_handle", it.getReceiptHandle(), "receive_count", it.getReceiveCount(),
+                "event_id", it.getEventId(), "last_error", it.getLastError());
     }
 
     private Object startWorker(JsonObject request) {
@@ -140,12 +171,15 @@ final class Driver {
         var extension = Duration.ofMillis(request.get("max_extension_ms").getAsLong());
         var drain = Duration.ofMillis(request.get("drain_ms").getAsLong());
         var options = new ConsumeOptions(request.get("concurrency").getAsInt(), OptionalInt.empty(), extension, drain);
+        if (request.get("backoff") instanceof JsonObject backoff) {
+            options = options.withBackoff(new Backoff(duration(backoff, "initial_ms"), duration(backoff, "max_ms")));
+        }
         try {
             client.consume(request.get("queue").getAsString(), message -> {
                 handled.add(fields(message));
                 Thread.sleep(request.get("handler_ms").getAsLong());
-                if ("fail".equals(message.getBody()) && message.getReceiveCount() == 1) {
-                    throw new IOException("the message asked for a failure");
+                if (message.getReceiveCount() == 1) {
+                    failIfAsked(message.getBody());
                 }
             }, options);
             return Map.of();
@@ -156,12 +190,29 @@ final class Driver {
         }
     }
 
+    private static void failIfAsked(String body) throws IOException {
+        switch (body) {
+            case "fail" -> throw new IOException("the message asked for a failure");
+            case "fail long" -> throw new IOException("😀".repeat(2_000));
+            case "give up" -> throw new GiveUpException("the message asked to give up");
+            default -> {
+                if (body.matches("retry [0-9]+")) {
+                    var delay = Duration.ofMillis(Long.parseLong(body.substring("retry ".length())));
+                    throw new RetryAfterException(delay, "the message asked for a retry");
+                }
+            }
+        }
+    }
+
     private Object settle(String op, JsonObject request) throws InterruptedException {
         String handle = request.get("receipt_handle").getAsString();
         try {
             switch (op) {
                 case "nack" -> subscription.nack(handle, request.get("seconds").getAsInt());
                 case "extend" -> subscription.extend(handle, request.get("seconds").getAsInt());
+                case "retry_after" ->
+                    received.get(handle).retryAfter(duration(request, "delay_ms"), text(request, "reason"));
+                case "give_up" -> received.get(handle).giveUp(text(request, "reason"));
                 default -> subscription.ack(handle);
             }
             return Map.of("error_code", "");

@@ -94,6 +94,12 @@ public final class BasculeException extends RuntimeException {
         return marked;
     }
 
+    BasculeException withAdvice(String advice) {
+        var advised = new BasculeException(kind, getMessage() + "; " + advice, details);
+        advised.outcomeUnknown = outcomeUnknown;
+        return advised;
+    }
+
     /** Returns what went wrong. */
     public Kind kind() {
         return kind;

@@ -7,10 +7,13 @@ import bascule.v1.EventsOuterClass.PutEventsResponse;
 import bascule.v1.QueuesOuterClass.QueueMessage;
 import io.grpc.Channel;
 import io.grpc.MethodDescriptor;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * Makes calls with deadlines, safe retries and failover between the nodes of a cluster. It connects to each endpoint on
@@ -20,6 +23,8 @@ import java.util.concurrent.ConcurrentHashMap;
 public final class Client extends Services implements AutoCloseable {
     private final Pool pool;
     private final Channel operations;
+    private final Reminders reminders;
+    private final AtomicBoolean warnedOfOldServer = new AtomicBoolean();
     private final Set<MessageFeed> feeds = ConcurrentHashMap.newKeySet();
     private final Set<Publisher> publishers = ConcurrentHashMap.newKeySet();
 
@@ -34,6 +39,7 @@ public final class Client extends Services implements AutoCloseable {
         var endpoints = context.endpoints().stream().map(address -> new Endpoint(address, credentials)).toList();
         pool = new Pool(endpoints, deadlines, Renewal.of(credentials, endpoints));
         operations = new Operations(pool, deadlines);
+        reminders = new Reminders(pool);
     }
 
     /** Creates a client from the CLI's current context; see {@link Context#current}. */
@@ -151,7 +157,7 @@ public final class Client extends Services implements AutoCloseable {
     /**
      * Calls the handler for each message until this thread is interrupted or the JVM shuts down. Then it lets running
      * handlers finish, and interrupts them after the drain timeout. A message stays hidden while its handler runs.
-     * A handler's exception goes to the logger {@code bascule}.
+     * A handler's exception goes to the logger {@code bascule}, and to the server, which keeps it with the message.
      *
      * @throws BasculeException if the subscription cannot start or go on
      * @throws InterruptedException after the drain, if this thread was interrupted
@@ -159,6 +165,31 @@ public final class Client extends Services implements AutoCloseable {
     public void consume(String queueName, MessageHandler handler, ConsumeOptions options) throws InterruptedException {
         var subscribe = new SubscribeOptions(options.concurrency(), options.visibilityTimeout());
         new Workers(openFeed(queueName, subscribe, false), handler, options).run();
+    }
+
+    /**
+     * Makes a message arrive in a queue at a time, which is rounded up to a whole second. A time in the past means now.
+     * A reminder that has the same name in this queue is replaced. Run {@code bascule reminder setup QUEUE} once
+     * before.
+     *
+     * @param name 1 to 64 characters from {@code .-_A-Za-z0-9}; in a FIFO queue, it is also the message group
+     * @param body text, or a map, collection, number or boolean, which is written as JSON. The Scheduler replaces its
+     *     placeholders in it, such as {@code <aws.scheduler.scheduled-time>}.
+     * @throws IllegalArgumentException if the body is empty, too large or has no JSON form, if the time is not in the
+     *     years 1970 to 9999, or if the queue's name has more than 54 characters
+     */
+    public void remind(String queueName, String name, Instant time, Object body) throws InterruptedException {
+        reminders.put(queueName, name, time, body);
+    }
+
+    /** Like {@link #remind(String, String, Instant, Object)}, with a delay from now. */
+    public void remind(String queueName, String name, Duration delay, Object body) throws InterruptedException {
+        remind(queueName, name, Reminders.after(Instant.now(), delay), body);
+    }
+
+    /** Deletes a reminder, and returns whether it still existed. One that is being sent still arrives. */
+    public boolean cancelReminder(String queueName, String name) throws InterruptedException {
+        return reminders.cancel(queueName, name);
     }
 
     /**
@@ -189,7 +220,7 @@ public final class Client extends Services implements AutoCloseable {
             throws InterruptedException {
         var inbox = new Inbox<QueueMessage>(options.credits(), prefetch);
         options.visibilityTimeout().ifPresent(inbox::setVisibility);
-        var feed = new MessageFeed(pool, queueName, inbox, feeds::remove);
+        var feed = new MessageFeed(new Receipts(pool, queueName, warnedOfOldServer), inbox, feeds::remove);
         feeds.add(feed);
         try {
             feed.start();

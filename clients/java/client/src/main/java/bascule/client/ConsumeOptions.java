@@ -1,6 +1,8 @@
 package bascule.client;
 
 import java.time.Duration;
+import java.util.Objects;
+import java.util.Optional;
 import java.util.OptionalInt;
 
 /**
@@ -10,10 +12,12 @@ import java.util.OptionalInt;
  * @param visibilityTimeout in seconds; empty for the queue's setting
  * @param maxExtension for how long a handler's message is extended
  * @param drainTimeout how long running handlers may go on at shutdown
+ * @param backoff the delay after an ordinary failure; if empty, the message comes again after its visibility timeout
  */
 public record ConsumeOptions(
-        int concurrency, OptionalInt visibilityTimeout, Duration maxExtension, Duration drainTimeout) {
-    /** One handler, the queue's visibility timeout, extensions for one hour, and 30 seconds to drain. */
+        int concurrency, OptionalInt visibilityTimeout, Duration maxExtension, Duration drainTimeout,
+        Optional<Backoff> backoff) {
+    /** One handler, the queue's visibility timeout, extensions for one hour, 30 seconds to drain, and no backoff. */
     public static final ConsumeOptions DEFAULT =
             new ConsumeOptions(1, OptionalInt.empty(), Duration.ofHours(1), Duration.ofSeconds(30));
 
@@ -25,10 +29,22 @@ public record ConsumeOptions(
         if (maxExtension.compareTo(Duration.ZERO) <= 0 || drainTimeout.compareTo(Duration.ZERO) <= 0) {
             throw new IllegalArgumentException("times must be above 0, but are " + maxExtension + ", " + drainTimeout);
         }
+        Objects.requireNonNull(backoff, "backoff is null; pass Optional.empty()");
+    }
+
+    /** Creates options without a backoff. */
+    public ConsumeOptions(
+            int concurrency, OptionalInt visibilityTimeout, Duration maxExtension, Duration drainTimeout) {
+        this(concurrency, visibilityTimeout, maxExtension, drainTimeout, Optional.empty());
     }
 
     /** Returns these options with another number of handlers. */
     public ConsumeOptions withConcurrency(int count) {
-        return new ConsumeOptions(count, visibilityTimeout, maxExtension, drainTimeout);
+        return new ConsumeOptions(count, visibilityTimeout, maxExtension, drainTimeout, backoff);
+    }
+
+    /** Returns these options with a backoff, such as {@link Backoff#DEFAULT}. */
+    public ConsumeOptions withBackoff(Backoff delays) {
+        return new ConsumeOptions(concurrency, visibilityTimeout, maxExtension, drainTimeout, Optional.of(delays));
     }
 }

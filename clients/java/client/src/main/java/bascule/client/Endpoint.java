@@ -12,6 +12,8 @@ import java.util.concurrent.TimeUnit;
 
 /** The connection to one node, which is opened on first use and replaced after a failure or a renewal. */
 class Endpoint {
+    /** The server shows it in its list of a queue's consumers. A test compares the version with the server's. */
+    private static final String USER_AGENT = "bascule-java/0.5.0";
     /** How long one attempt waits for a connection. */
     private static final long CONNECT_WAIT_MS = 1_000;
     /** How long a slow handshake, such as the first in a JVM, may go on for the benefit of later attempts. */
@@ -118,6 +120,7 @@ class Endpoint {
         }
         if (current == null) {
             current = Grpc.newChannelBuilderForAddress(address.getHost(), address.getPort(), credentials)
+                    .userAgent(USER_AGENT)
                     .keepAliveTime(KEEPALIVE_INTERVAL_SECONDS, TimeUnit.SECONDS)
                     .keepAliveTimeout(KEEPALIVE_TIMEOUT_SECONDS, TimeUnit.SECONDS)
                     // A retry policy from DNS could repeat a put.

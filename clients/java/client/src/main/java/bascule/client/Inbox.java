@@ -56,6 +56,10 @@ final class Inbox<T> {
         T message() {
             return message;
         }
+
+        boolean isChanging() {
+            return changing;
+        }
     }
 
     /** A change of visibility to send. With 0 seconds it returns an unread message. */

@@ -8,7 +8,7 @@ import java.util.Deque;
 import java.util.Map;
 import java.util.Set;
 
-/** Writes an event's detail as JSON text, and names the part that has no JSON form. */
+/** Writes an event's detail or a reminder's body as JSON text, and names the part that has no JSON form. */
 final class Json {
     /** The server's limit. It also ends a value that contains itself. */
     private static final int DEPTH_MAX_LEVELS = 1_000;
@@ -17,18 +17,26 @@ final class Json {
     private static final Set<Class<?>> LITERALS = Set.of(
             Boolean.class, Byte.class, Short.class, Integer.class, Long.class, BigInteger.class, BigDecimal.class);
 
+    /** What errors call the whole value. */
+    private final String root;
     private final StringBuilder text = new StringBuilder();
     /** The keys and indexes that lead to the value being written. */
     private final Deque<Object> path = new ArrayDeque<>();
 
-    private Json() { }
+    private Json(String root) {
+        this.root = root;
+    }
 
     static String write(Map<String, ?> detail) {
-        var json = new Json();
         if (detail == null) {
-            throw json.invalid("is null; pass an empty map");
+            throw new IllegalArgumentException("detail is null; pass an empty map");
         }
-        json.value(detail);
+        return write("detail", detail);
+    }
+
+    static String write(String name, Object value) {
+        var json = new Json(name);
+        json.value(value);
         return json.text.toString();
     }
 
@@ -107,7 +115,7 @@ final class Json {
     }
 
     private IllegalArgumentException invalid(String problem) {
-        var name = new StringBuilder("detail");
+        var name = new StringBuilder(root);
         path.forEach(step -> name.append(step instanceof String ? "." + step : "[" + step + "]"));
         String shown = name.length() > PATH_MAX_CHARS ? name.substring(0, PATH_MAX_CHARS) + "..." : name.toString();
         return new IllegalArgumentException(shown + " " + problem);

@@ -5,8 +5,6 @@ import java.time.Duration;
 
 /** A message from {@link Subscription#next}. Its methods also work after the subscription is closed. */
 public final class Message {
-    private static final Duration VISIBILITY_MAX = Duration.ofHours(12);
-
     private final QueueMessage message;
     private final Receipts receipts;
 
@@ -28,6 +26,16 @@ public final class Message {
     /** Returns how often the message was received, this time included. */
     public int receiveCount() {
         return message.getReceiveCount();
+    }
+
+    /** Returns the id of its event, which ExplainEvent takes. It is empty if the message was sent directly. */
+    public String eventId() {
+        return message.getEventId();
+    }
+
+    /** Returns the error that a consumer reported last, or an empty string. */
+    public String lastError() {
+        return message.getLastError();
     }
 
     /** Returns all fields, such as the attributes and the receipt handle. */
@@ -55,16 +63,31 @@ public final class Message {
         hide("timeout", timeout);
     }
 
+    /**
+     * Reports a failure, and makes the message come again after the delay, as a {@link RetryAfterException} does. A
+     * server up to 0.4.0 only applies the delay.
+     */
+    public void retryAfter(Duration delay, String reason) throws InterruptedException {
+        receipts.fail(message, FailureReport.retryAfter(delay, reason));
+    }
+
+    /**
+     * Reports a failure, and moves the message to the queue's dead-letter queue now. If the queue has none, or the
+     * server is 0.4.0 or older, a warning is logged, and the message comes again after its visibility timeout.
+     */
+    public void giveUp(String reason) throws InterruptedException {
+        receipts.fail(message, FailureReport.giveUp(reason));
+    }
+
     @Override
     public String toString() {
         return "Message " + id();
     }
 
     private void hide(String name, Duration duration) throws InterruptedException {
-        if (duration.isNegative() || duration.compareTo(VISIBILITY_MAX) > 0) {
+        if (duration.isNegative() || duration.compareTo(FailureReport.DELAY_MAX) > 0) {
             throw new IllegalArgumentException(name + " must be 0 to 12 hours, but is " + duration);
         }
-        int seconds = (int) duration.toSeconds() + (duration.getNano() > 0 ? 1 : 0);
-        receipts.change(message.getReceiptHandle(), seconds, false);
+        receipts.change(message.getReceiptHandle(), FailureReport.seconds(duration), false);
     }
 }

@@ -30,10 +30,10 @@ final class MessageFeed {
     private RuntimeException failure;
     private boolean closed;
 
-    MessageFeed(Pool pool, String queueName, Inbox<QueueMessage> inbox, Consumer<MessageFeed> onClose) {
-        this.pool = pool;
-        this.queueName = queueName;
-        this.receipts = new Receipts(pool, queueName);
+    MessageFeed(Receipts receipts, Inbox<QueueMessage> inbox, Consumer<MessageFeed> onClose) {
+        this.pool = receipts.pool();
+        this.queueName = receipts.queueName();
+        this.receipts = receipts;
         this.inbox = inbox;
         this.onClose = onClose;
     }
@@ -104,6 +104,12 @@ final class MessageFeed {
 
     synchronized void forget(Lease<QueueMessage> lease) {
         inbox.forget(lease);
+    }
+
+    /** Also waits for an extension in progress, which would overwrite a delay that is set next. */
+    synchronized void stopExtending(Lease<QueueMessage> lease) throws InterruptedException {
+        inbox.forget(lease);
+        await(() -> !lease.isChanging(), Long.MAX_VALUE);
     }
 
     synchronized void forgetRunning() {

@@ -11,11 +11,12 @@ final class SafeRepeat {
             "CreateAccessKey", "CreateJoinToken", "CreateWebhookSource", "IssueRegionLinkToken");
     /** A request id does not make these safe to repeat. A test compares them with the comments in proto/. */
     private static final Set<String> UNPROTECTED = Set.of(
-            "AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "ImportFindings",
-            "PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents", "RedriveDeadLetterQueue",
-            "RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage", "StartMessageMoveTask",
-            "TestTarget", "UnblockKey");
-    private static final Pattern READ = Pattern.compile("(Describe|Explain|Filter|Get|List|Lookup|Read|Search)[A-Z].*");
+            "AddQueuePermission", "CancelMessageMoveTask", "ChangeMessageVisibility", "DeleteMessage", "FailMessage",
+            "ImportFindings", "PurgeDeadLetters", "PurgeQueue", "PutEvents", "PutLogEvents", "PutPartnerEvents",
+            "RedriveDeadLetterQueue", "RedriveDeadLetters", "RemoveQueuePermission", "ResendEvent", "SendMessage",
+            "StartMessageMoveTask", "TestTarget", "UnblockKey");
+    private static final Pattern READ =
+            Pattern.compile("(Describe|Explain|Filter|Get|List|Lookup|Peek|Read|Search)[A-Z].*");
 
     private SafeRepeat() { }
 

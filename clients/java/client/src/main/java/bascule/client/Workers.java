@@ -74,7 +74,7 @@ final class Workers {
         try {
             for (var lease = feed.takeAndHold(holdMs); lease != null; lease = feed.takeAndHold(holdMs)) {
                 try {
-                    handle(lease.message());
+                    handle(lease);
                 } finally {
                     feed.forget(lease);
                 }
@@ -89,13 +89,17 @@ final class Workers {
         }
     }
 
-    private void handle(QueueMessage message) {
-        String name = "message " + message.getMessageId() + " of " + feed.receipts().queueName();
+    private void handle(Inbox.Lease<QueueMessage> lease) {
+        QueueMessage message = lease.message();
         try {
             handler.handle(message);
         } catch (Exception failure) {
-            Background.LOG.log(Level.WARNING, "the handler failed for " + name + ", which will come again", failure);
+            report(lease, failure);
             return;
+        } catch (Error fatal) {
+            // It stops the consumer, but the message should still say why.
+            report(lease, fatal);
+            throw fatal;
         }
         // A handler that returns because it was interrupted has not done its work.
         if (Thread.currentThread().isInterrupted() || abandoned) {
@@ -104,7 +108,33 @@ final class Workers {
         try {
             feed.receipts().delete(message.getReceiptHandle());
         } catch (BasculeException | InterruptedException failure) {
+            String name = feed.receipts().nameOf(message);
             Background.LOG.log(Level.WARNING, "cannot acknowledge " + name + ", which may come again", failure);
+        }
+    }
+
+    private void report(Inbox.Lease<QueueMessage> lease, Throwable failure) {
+        QueueMessage message = lease.message();
+        String name = feed.receipts().nameOf(message);
+        var report = FailureReport.of(failure, options.backoff(), message.getReceiveCount(), Pool.random());
+        String text = switch (report.kind()) {
+            case ORDINARY -> "the handler failed for " + name + ", which will come again";
+            case RETRY_AFTER -> "the handler asked for a retry of " + name;
+            case GIVE_UP -> "the handler gave up on " + name;
+        };
+        Background.LOG.log(report.kind() == FailureReport.Kind.RETRY_AFTER ? Level.INFO : Level.WARNING, text, failure);
+        // An interrupt that the handler has left behind would cancel the report.
+        Thread.interrupted();
+        // After the drain timeout, the handler most likely failed because it was interrupted.
+        if (abandoned) {
+            return;
+        }
+        try {
+            feed.stopExtending(lease);
+            feed.receipts().fail(message, report);
+        } catch (BasculeException | InterruptedException unreported) {
+            Background.LOG.log(Level.WARNING, "cannot report the failure of " + name
+                    + ", which may come again after its visibility timeout", unreported);
         }
     }
 }

@@ -32,6 +32,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
@@ -154,7 +155,8 @@ class ClientTest {
     @Test
     void aMessageUsesItsHandleAndRoundsUp() throws InterruptedException {
         var pool = new Pool(List.of(new Endpoint(address, InsecureChannelCredentials.create())), PATIENT, () -> { });
-        var message = new Message(QueueMessage.newBuilder().setReceiptHandle("h").build(), new Receipts(pool, "q"));
+        var receipts = new Receipts(pool, "q", new AtomicBoolean());
+        var message = new Message(QueueMessage.newBuilder().setReceiptHandle("h").build(), receipts);
         message.extend(Duration.ofMillis(1001));
         message.nack();
         pool.close();

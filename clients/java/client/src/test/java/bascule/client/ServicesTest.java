@@ -4,7 +4,10 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import bascule.v1.EventsOuterClass.GetEventRequest;
+import bascule.v1.MetricsOuterClass.GetMetricTotalsRequest;
+import bascule.v1.QueuesOuterClass.DescribeQueueStatusRequest;
 import bascule.v1.QueuesOuterClass.ListQueuesRequest;
+import bascule.v1.QueuesOuterClass.PeekMessagesRequest;
 import bascule.v1.QueuesOuterClass.ReceiveMessageRequest;
 import bascule.v1.WebhookSourcesOuterClass.CreateWebhookSourceRequest;
 import com.google.protobuf.MessageOrBuilder;
@@ -89,9 +92,12 @@ class ServicesTest {
 
     @Test
     void onlyReadsAreRepeatedWithoutAnId() {
-        assertEquals(List.of(true, true, false), List.of(
+        assertEquals(List.of(true, true, true, true, true, false), List.of(
                 isFree("GetEvent", GetEventRequest.getDefaultInstance()),
                 isFree("AllowsStale", ListQueuesRequest.getDefaultInstance()),
+                isFree("PeekMessages", PeekMessagesRequest.getDefaultInstance()),
+                isFree("DescribeQueueStatus", DescribeQueueStatusRequest.getDefaultInstance()),
+                isFree("GetMetricTotals", GetMetricTotalsRequest.getDefaultInstance()),
                 isFree("ReceiveMessage", ReceiveMessageRequest.getDefaultInstance())));
     }
 
