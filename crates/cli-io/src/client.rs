@@ -75,6 +75,8 @@ pub enum ClientConnector {
         /// Randomness for request ids and retry jitter.
         entropy: Arc<dyn Entropy>,
     },
+    /// Use a connection that this command has already made.
+    Connected(ApiClient, IdentitySource),
     /// Use an existing session. The tests of commands do this.
     Open(Session, IdentitySource, Arc<dyn Entropy>),
 }
@@ -84,7 +86,7 @@ impl ClientConnector {
     pub fn source(&self) -> &IdentitySource {
         match self {
             ClientConnector::Context { source, .. } => source,
-            ClientConnector::Open(_, source, _) => source,
+            ClientConnector::Connected(_, source) | ClientConnector::Open(_, source, _) => source,
         }
     }
 
@@ -94,6 +96,9 @@ impl ClientConnector {
     /// Fails if the context or token is invalid, or with [`Error::Connect`].
     pub fn connect(&self) -> Pending<'_, ApiClient> {
         Box::pin(async {
+            if let ClientConnector::Connected(client, _) = self {
+                return Ok(client.clone());
+            }
             // Read the token before connecting, so that local errors are reported immediately.
             let token = self.source().token()?;
             let (client, role) = self.open().await?;
@@ -111,6 +116,7 @@ impl ClientConnector {
             ClientConnector::Context { named, timeout_seconds, variable, entropy, .. } => {
                 (named, timeout_seconds, variable, entropy)
             }
+            ClientConnector::Connected(client, _) => return Ok((client.clone(), None)),
             ClientConnector::Open(session, _, entropy) => {
                 return Ok((ApiClient::over(session.clone(), entropy.clone()), None));
             }
@@ -122,8 +128,8 @@ impl ClientConnector {
         let contexts = context::load(&settings)?;
         let files = CredentialFiles { ca: settings.ca, cert: settings.certificate, key: settings.key };
         let (session, failover) = Failover::connect(contexts, files, entropy, deadlines.call_ms).await?;
-        let client =
-            ApiClient { session: session.with_deadlines(deadlines), entropy: entropy.clone(), deadlines, failover };
+        let (session, failover) = (session.with_deadlines(deadlines), Arc::new(failover));
+        let client = ApiClient { session, entropy: entropy.clone(), deadlines, failover };
         Ok((client, settings.role))
     }
 }
@@ -138,13 +144,14 @@ fn deadlines(timeout_seconds: Option<u64>) -> Deadlines {
     }
 }
 
-/// A session with the cluster.
+/// A session with the cluster. Clones share the connection.
+#[derive(Clone)]
 pub struct ApiClient {
     /// The session that provides the gRPC stubs.
     pub session: Session,
     entropy: Arc<dyn Entropy>,
     deadlines: Deadlines,
-    failover: Failover,
+    failover: Arc<Failover>,
 }
 
 /// A call in progress, whose response is an `A`.
@@ -176,20 +183,14 @@ impl<'a, A> Call<'a, A> {
 impl ApiClient {
     /// Wraps an existing session.
     pub fn over(session: Session, entropy: Arc<dyn Entropy>) -> Self {
-        Self { session, entropy, deadlines: Deadlines::default(), failover: Failover::default() }
+        Self { session, entropy, deadlines: Deadlines::default(), failover: Arc::default() }
     }
 
     /// Starts a session of the role, and uses it for all further requests.
     async fn assume(self, role: String) -> Result<Self, Error> {
-        let role_arn = match role.starts_with("arn:") {
-            true => role,
-            false => {
-                account::arn_in_own_account(&self, &format!("role/{}", role.strip_prefix("role/").unwrap_or(&role)))
-                    .await?
-            }
-        };
-        let request = AssumeRoleRequest { role_arn, role_session_name: "bascule-cli".to_owned(), ..Default::default() };
-        let token = self.read(request).await?.session_token;
+        let request =
+            AssumeRoleRequest { role_arn: role, role_session_name: "bascule-cli".to_owned(), ..Default::default() };
+        let token = Box::pin(account::assume_role(&self, request)).await?.1.session_token;
         let session = self.session.with_session_token(&token).map_err(|source| Error::Connect { source })?;
         Ok(Self { session, ..self })
     }

@@ -304,6 +304,26 @@ pub enum Error {
         /// What is wrong with its value.
         problem: String,
     },
+    /// A name that stands for an ARN or id fits nothing, or several things.
+    #[error("`{flag}`: {problem}")]
+    Name {
+        /// The argument.
+        flag: String,
+        /// What is wrong with the name.
+        problem: String,
+        /// What to write instead.
+        hint: String,
+    },
+    /// The caller may not read a list in which a name must be looked up.
+    #[error("`{flag}`: cannot look up the name `{name}`")]
+    NameNotLookedUp {
+        /// The argument.
+        flag: String,
+        /// The name.
+        name: String,
+        /// The refusal.
+        source: Box<Error>,
+    },
     /// Connecting to the cluster failed.
     #[error("cannot connect to the cluster")]
     Connect {

@@ -170,6 +170,8 @@ pub fn explain(error: &Error) -> ErrorReport {
         | Error::Unchangeable { .. } => settings::folder(error),
         Error::NotAttached { created, command, source } => not_attached(created, command, source),
         Error::Argument { .. } => here("ARGUMENT_INVALID", String::new(), "try the same command with `--help`"),
+        Error::Name { hint, .. } => here("ARGUMENT_INVALID", String::new(), hint),
+        Error::NameNotLookedUp { source, .. } => name_not_looked_up(what, source),
         Error::Connect { source } => connect(source),
         Error::Call(failed) => call(failed),
         Error::CertificateRejected { alert, .. } => here(
@@ -245,6 +247,12 @@ fn not_attached(created: &str, command: &str, source: &Error) -> ErrorReport {
 }
 
 /// Explains why the account of a name could not be looked up.
+fn name_not_looked_up(what: String, source: &Error) -> ErrorReport {
+    let report = explain(source);
+    let hint = "give the ARN or id; for most kinds, `KIND/NAME` such as `queue/orders` needs no list either".to_owned();
+    ErrorReport { why: format!("{}: {}", report.what, report.why), what, hint, ..report }
+}
+
 fn account_unknown(what: String, name: &str, likely: Option<&str>, source: &Error) -> ErrorReport {
     let report = explain(source);
     let hint = match likely {

@@ -3,15 +3,21 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-use clap::{Parser, ValueEnum};
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ColorChoice, CommandFactory, FromArgMatches, Parser, ValueEnum};
 
 use bascule_cli_io::limits::TIMEOUT_MAX_SECONDS;
 use bascule_cli_io::output::OutputFormat;
 
 use crate::verbs::Noun;
+use crate::verbs::names::arguments::Names;
 
-/// The exit codes, as listed in `--help`.
-const AFTER_HELP: &str = "Exit codes: 0 success; 1 negative result, some entries failed, or interrupted; 2 invalid arguments, files or \
+mod help;
+
+/// The end of `--help`.
+const AFTER_HELP: &str = "`bascule help COMMAND` explains a command. In place of an ARN, give the name that `list` \
+     prints.\n\n\
+     Exit codes: 0 success; 1 negative result, some entries failed, or interrupted; 2 invalid arguments, files or \
      context; 3 refused by the cluster; 4 cluster unreachable or timed out; 5 outcome unknown.";
 
 /// Help heading for the options that every command accepts.
@@ -51,6 +57,40 @@ pub struct CliArgs {
     pub color: Color,
     #[command(subcommand)]
     pub noun: Noun,
+    /// The values that stand for an ARN or id.
+    #[arg(skip)]
+    pub names: Names,
+}
+
+/// Parses a command line.
+///
+/// # Errors
+/// Fails with a usage error, or with the help that was asked for.
+pub fn parse(mut words: Vec<OsString>, color: Color) -> Result<CliArgs, clap::Error> {
+    let choice = match color {
+        Color::Auto => ColorChoice::Auto,
+        Color::Always => ColorChoice::Always,
+        Color::Never => ColorChoice::Never,
+    };
+    let mut command = help::with_groups(CliArgs::command()).color(choice);
+    let matches = match command.try_get_matches_from_mut(&words) {
+        // clap's own `help` would repeat every command below itself, in completions and man pages too.
+        Err(error) if asks_for_help(&error) => {
+            if let Some(at) = words.iter().rposition(|word| word == "help") {
+                words.remove(at);
+            }
+            words.push("--help".into());
+            command.try_get_matches_from_mut(&words)?
+        }
+        other => other?,
+    };
+    let arguments = CliArgs::from_arg_matches(&matches).map_err(|error| error.format(&mut command))?;
+    Ok(CliArgs { names: Names::find(words, &command, &matches), ..arguments })
+}
+
+fn asks_for_help(error: &clap::Error) -> bool {
+    let word = error.get(ContextKind::InvalidSubcommand);
+    error.kind() == ErrorKind::InvalidSubcommand && matches!(word, Some(ContextValue::String(it)) if it == "help")
 }
 
 /// The output options needed to report an error, even if the rest of the command line is invalid.

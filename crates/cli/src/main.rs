@@ -11,7 +11,6 @@ use std::os::fd::AsFd;
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use clap::{CommandFactory, FromArgMatches};
 use tokio::runtime;
 
 use bascule_cli_io::client::ClientConnector;
@@ -47,7 +46,7 @@ fn main() -> ExitCode {
 async fn run() -> Exit {
     let words: Vec<OsString> = std::env::args_os().collect();
     let output_options = args::scan_output_options(&words);
-    let said = match parse(words, output_options) {
+    let said = match args::parse(words, output_options.color) {
         Ok(arguments) => Box::pin(run_command(arguments)).await,
         Err(error) => print_usage(&error, output_options),
     };
@@ -71,17 +70,6 @@ fn variable(name: &str) -> Option<OsString> {
     std::env::var_os(name)
 }
 
-fn parse(words: Vec<OsString>, output_options: OutputOptions) -> Result<CliArgs, clap::Error> {
-    let choice = match output_options.color {
-        args::Color::Auto => clap::ColorChoice::Auto,
-        args::Color::Always => clap::ColorChoice::Always,
-        args::Color::Never => clap::ColorChoice::Never,
-    };
-    let mut command = CliArgs::command().color(choice);
-    let matches = command.try_get_matches_from_mut(words)?;
-    CliArgs::from_arg_matches(&matches).map_err(|error| error.format(&mut command))
-}
-
 /// Prints help or a usage error.
 fn print_usage(error: &clap::Error, output_options: OutputOptions) -> io::Result<Exit> {
     if !error.use_stderr() {
@@ -97,7 +85,7 @@ fn print_usage(error: &clap::Error, output_options: OutputOptions) -> io::Result
 }
 
 async fn run_command(arguments: CliArgs) -> io::Result<Exit> {
-    let CliArgs { output: format, context, session_token_file, timeout, color, noun } = arguments;
+    let CliArgs { output: format, context, session_token_file, timeout, color, noun, names } = arguments;
     let colour_out = args::should_colour(color, io::stdout().is_terminal(), variable);
     let colour_err = args::should_colour(color, io::stderr().is_terminal(), variable);
     let named = context.clone();
@@ -119,7 +107,7 @@ async fn run_command(arguments: CliArgs) -> io::Result<Exit> {
         named,
         variable,
     };
-    match verbs::run(noun, &mut ctx).await {
+    match verbs::run_with_names(noun, names, &mut ctx).await {
         Ok(CliOutcome { view, exit, stop_error, undo, .. }) => {
             let mut out = io::BufWriter::new(io::stdout().lock());
             ignore_broken_pipe(view.write(format, colour_out, &mut out).and_then(|()| out.flush()))?;

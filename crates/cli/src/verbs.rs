@@ -18,6 +18,7 @@ use bascule_cli_io::inputs::Inputs;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, OutputFormat, policy_warning, warning};
 
+use crate::verbs::names::arguments::Names;
 use crate::verbs::streaming::AsyncOutput;
 
 pub mod account;
@@ -51,7 +52,7 @@ pub mod log_group;
 pub mod log_policy;
 pub mod login;
 pub mod metric;
-mod names;
+pub mod names;
 pub mod node;
 pub mod oidc_provider;
 pub mod org;
@@ -65,6 +66,7 @@ pub mod queue;
 pub mod quota;
 pub mod region;
 pub mod registry;
+pub mod reminder;
 pub mod replay;
 pub mod resource;
 pub mod role;
@@ -321,6 +323,9 @@ pub enum Noun {
     /// Manage groups of schedules.
     #[command(subcommand)]
     ScheduleGroup(schedule_group::Verb),
+    /// Send a message to a queue at a later time, and cancel or move it by name.
+    #[command(subcommand)]
+    Reminder(reminder::Verb),
     /// Manage pipes, which send the records of a queue, a broker or an outbox table to a target.
     #[command(subcommand)]
     Pipe(pipe::Verb),
@@ -446,6 +451,15 @@ pub struct ReadArgs {
     pub allow_stale: bool,
 }
 
+/// Resolves the names on a command line, and runs it.
+///
+/// # Errors
+/// Fails if a name cannot be resolved, or like [`run`].
+pub async fn run_with_names(noun: Noun, names: Names, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let resolved = Box::pin(names.resolve(noun, ctx)).await;
+    run(resolved.map_err(|error| ctx.connector.source().annotate_error(error))?, ctx).await
+}
+
 /// Runs a parsed command.
 ///
 /// # Errors
@@ -473,6 +487,7 @@ fn dispatch(noun: Noun, ctx: &mut CliContext) -> Pending<'_, CliOutcome> {
         Noun::Console => Box::pin(console::run(ctx)),
         Noun::Schedule(verb) => Box::pin(schedule::run(verb, ctx)),
         Noun::ScheduleGroup(verb) => Box::pin(schedule_group::run(verb, ctx)),
+        Noun::Reminder(verb) => Box::pin(reminder::run(verb, ctx)),
         Noun::Pipe(verb) => Box::pin(pipe::run(verb, ctx)),
         Noun::Discoverer(verb) => Box::pin(discoverer::run(verb, ctx)),
         Noun::LogDelivery(verb) => Box::pin(log_delivery::run(verb, ctx)),

@@ -19,7 +19,9 @@ fn unknown_word<'a>(all: &Help, words: &[&'a str]) -> Option<&'a str> {
     for pair in words.windows(2) {
         let (previous, word, help) = (pair[0], pair[1], &all[&command]);
         let deeper = format!("{command} {word}");
-        if word.starts_with("--") {
+        if word == "help" {
+            // It can stand before any command.
+        } else if word.starts_with("--") {
             let flag = word.split('=').next().unwrap_or(word);
             if !help.split(|c: char| !c.is_ascii_alphanumeric() && c != '-').any(|known| known == flag) {
                 return Some(word);

@@ -11,9 +11,21 @@ use bascule_tests::binaries::Program;
 pub type Help = BTreeMap<String, String>;
 
 pub fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let list = help.split_once("\nCommands:\n").unwrap_or_default().1;
-    let rows = list.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
+    let lists = help
+        .split(
+            "
+
+",
+        )
+        .map(str::lines)
+        .filter_map(|mut it| is_heading(it.next()?).then_some(it));
+    let rows = lists.flatten().filter(|line| !line.starts_with("   "));
     rows.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
+}
+
+/// The main page of `bascule` has several lists, such as "Daily commands:".
+fn is_heading(line: &str) -> bool {
+    !line.starts_with(' ') && (line == "Commands:" || line.ends_with(" commands:"))
 }
 
 fn collect(program: Program, command: &str, all: &mut Help) -> Outcome {

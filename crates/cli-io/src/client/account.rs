@@ -1,7 +1,7 @@
 //! Expands short names to ARNs in the caller's account.
 
 use bascule_api::error::Error as Failure;
-use bascule_api::iam::v1::GetCallerIdentityRequest;
+use bascule_api::iam::v1::{AssumeRoleRequest, AssumeRoleResponse, GetCallerIdentityRequest, GetRoleRequest};
 use bascule_api::reasons::Reason;
 
 use crate::client::ApiClient;
@@ -29,6 +29,37 @@ pub async fn arn_in_own_account(client: &ApiClient, resource: &str) -> Result<St
     }
     arn_in_account_of(&response.arn, resource)
         .ok_or(Error::MissingResponseField { operation: "GetCallerIdentity", field: "arn" })
+}
+
+/// Assumes a role, which `request` may give as an ARN, `NAME` or `role/NAME`. Returns its ARN and the session.
+///
+/// # Errors
+/// Fails like [`arn_in_own_account`], or if the role cannot be assumed.
+pub async fn assume_role(
+    client: &ApiClient,
+    request: AssumeRoleRequest,
+) -> Result<(String, AssumeRoleResponse), Error> {
+    // Retrying is safe: a token from a lost response is never used.
+    let assume = async |role_arn: String| {
+        let response = client.read(AssumeRoleRequest { role_arn: role_arn.clone(), ..request.clone() }).await;
+        response.map(|response| (role_arn, response))
+    };
+    if request.role_arn.starts_with("arn:") {
+        return assume(request.role_arn.clone()).await;
+    }
+    let name = request.role_arn.strip_prefix("role/").unwrap_or(&request.role_arn);
+    let likely = arn_in_own_account(client, &format!("role/{name}")).await?;
+    match assume(likely.clone()).await {
+        // The role may have a path. Asking for it first would record a denial for most callers, who may not read roles.
+        Err(error) if error.reason() == Some(Reason::AccessDenied) && !name.contains('/') => {
+            let found = client.read(GetRoleRequest { role_name: name.to_owned(), ..Default::default() }).await;
+            match found.ok().and_then(|it| it.role).filter(|role| role.arn != likely) {
+                Some(role) => assume(role.arn).await,
+                None => Err(error),
+            }
+        }
+        other => other,
+    }
 }
 
 /// The ARN of `resource` in the account of a principal.

@@ -139,7 +139,10 @@ fn common_usage_mistakes_are_reported() {
         ),
         ("rule put paid --event-pattern {}", "error: unexpected argument '--event-pattern' found"),
         ("rule put paid --pattern {} --state on", "error: invalid value 'on' for '--state <STATE>'"),
-        ("target put --rule r --id a", "error: the following required arguments were not provided: | --arn <ARN>"),
+        (
+            "target put --rule r --id a",
+            "error: the following required arguments were not provided: | --arn <TARGET|ARN>",
+        ),
         (
             "target put --rule r --id a --arn b --max-retry-attempts many",
             "error: invalid value 'many' for '--max-retry-attempts <COUNT>'",
@@ -148,7 +151,14 @@ fn common_usage_mistakes_are_reported() {
             "target put --rule r --file t.json --id a",
             "error: the argument '--file <FILE>' cannot be used with '--id <ID>'",
         ),
-        ("target put --rule r", "error: the following required arguments were not provided: | --id <ID> | --arn <ARN>"),
+        (
+            "target put --rule r --id a --arn q --signing-secret-file f",
+            "error: the argument '--arn <TARGET|ARN>' cannot be used with '--signing-secret-file <FILE>'",
+        ),
+        (
+            "target put --rule r",
+            "error: the following required arguments were not provided: | --id <ID> | --arn <TARGET|ARN>",
+        ),
         ("queue delete-message q", "error: the following required arguments were not provided:"),
         (
             "queue delete-message q --receipt-handle a --receipt-handle-file b",
@@ -199,7 +209,10 @@ fn iam_usage_mistakes_are_reported() {
             "role create r --trust a --for-rules",
             "error: the argument '--trust <FILE>' cannot be used with '--for-rules'",
         ),
-        ("role create r --trust a --rule b", "error: the argument '--trust <FILE>' cannot be used with '--rule <ARN>'"),
+        (
+            "role create r --trust a --rule b",
+            "error: the argument '--trust <FILE>' cannot be used with '--rule <RULE|ARN>'",
+        ),
         (
             "role create r --source-account 1",
             "error: the following required arguments were not provided: | <--trust <FILE>|--for-rules>",
@@ -290,6 +303,7 @@ fn secrets_are_rejected_as_arguments_and_not_echoed() {
         "connection create c --basic-user me --basic-password hunter2",
         "connection create c --basic-user me --basic-password=hunter2",
         "connection create c --signing-secret=hunter2",
+        "target put --rule r --id a --url u --signing-secret=hunter2",
         "connection create c --password=hunter2",
         "connection create c --oauth-client-id i --oauth-client-secret=hunter2",
         "connection update c --basic-user me --basic-password hunter2",

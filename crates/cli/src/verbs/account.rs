@@ -23,8 +23,8 @@ commands! {
         /// Name, 1 to 50 characters
         #[arg(long)]
         name: String,
-        /// Id of the parent root or unit [default: the root]
-        #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+        /// The parent unit [default: the root]
+        #[arg(long, value_name = "UNIT|ID", default_value = "", hide_default_value = true)]
         parent: String,
         /// Name of the new account's administrator role, which the management account can assume [default:
         /// OrganizationAccountAccessRole]
@@ -35,32 +35,36 @@ commands! {
     /// List accounts, including closed ones
     List {
         /// List only the direct children of this root or unit
-        #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+        #[arg(long, value_name = "UNIT|ID", default_value = "", hide_default_value = true)]
         parent: String,
     } reading ListAccountsRequest { parent_id: parent } all accounts => organization::accounts;
     /// Show an account's details
     Show {
-        /// Account id: 12 digits
+        /// The account
+        #[arg(value_name = "ACCOUNT|ID")]
         id: String,
     } reading DescribeAccountRequest { account_id: id }.account => one;
     /// Move an account to the root or to a unit
     Move {
-        /// Account id: 12 digits
+        /// The account
+        #[arg(value_name = "ACCOUNT|ID")]
         id: String,
-        /// Id of the new parent root or unit
-        #[arg(long, value_name = "ID")]
+        /// The new parent unit, or the id of the root
+        #[arg(long, value_name = "UNIT|ID")]
         parent: String,
     } writing MoveAccountRequest { account_id: id, parent_id: parent }
     => report("account", &id, &format!("moved to `{parent}`"));
     /// Close an account: its users and roles lose all access, but its resources are kept
     Close {
-        /// Account id: 12 digits
+        /// The account
+        #[arg(value_name = "ACCOUNT|ID")]
         id: String,
     } writing CloseAccountRequest { account_id: id }
     => report("account", &id, "closed").undo(format!("bascule account reopen {id}"));
     /// Reopen a closed account
     Reopen {
-        /// Account id: 12 digits
+        /// The account
+        #[arg(value_name = "ACCOUNT|ID")]
         id: String,
     } writing ReopenAccountRequest { account_id: id }
     => report("account", &id, "reopened").undo(format!("bascule account close {id}"));

@@ -10,8 +10,7 @@ mod report;
 use clap::Args;
 
 use bascule_api::iam::v1::{FindingType, ListAccessRequest, ListFindingsRequest, ListUnusedAccessRequest};
-use bascule_cli_io::client::account::arn_in_own_account;
-use bascule_cli_io::client::{ApiClient, list_all};
+use bascule_cli_io::client::list_all;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 
@@ -54,7 +53,8 @@ commands! {
 pub struct WhoCan {
     /// Action, such as `events:PutEvents`
     action: String,
-    /// ARN of a resource in your account; omit it for an action without one
+    /// A resource in your account, as `NAME` or `KIND/NAME`, such as `bus/orders`; omit it for an action without one
+    #[arg(value_name = "RESOURCE|ARN")]
     resource: Option<String>,
     #[command(flatten)]
     reading: ReadArgs,
@@ -63,7 +63,8 @@ pub struct WhoCan {
 /// What to analyze.
 #[derive(Debug, Args)]
 pub struct Selection {
-    /// An ARN, `user/NAME`, `role/NAME` or `policy/NAME` [default: everything in your account]
+    /// A resource, user, role or policy, as `NAME` or `KIND/NAME` [default: everything in your account]
+    #[arg(value_name = "RESOURCE|ARN")]
     subject: Option<String>,
     #[command(flatten)]
     report: ReportArgs,
@@ -74,7 +75,8 @@ pub struct Selection {
 /// The principals and period to analyze.
 #[derive(Debug, Args)]
 pub struct Unused {
-    /// An ARN, `user/NAME` or `role/NAME` [default: all users and roles]
+    /// A user or role [default: all users and roles]
+    #[arg(value_name = "USER|ROLE|ARN")]
     principal: Option<String>,
     /// How many days to look back
     #[arg(long, value_name = "COUNT", default_value_t = 90, value_parser = clap::value_parser!(u32).range(1..))]
@@ -85,7 +87,7 @@ pub struct Unused {
 
 async fn who_can(it: WhoCan, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let arn = full_arn(&client, it.resource).await?;
+    let arn = it.resource.unwrap_or_default();
     let all = list_all!(
         client,
         ListAccessRequest {
@@ -101,7 +103,7 @@ async fn who_can(it: WhoCan, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
 
 async fn findings(it: Selection, kind: FindingType, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let arn = full_arn(&client, it.subject).await?;
+    let arn = it.subject.unwrap_or_default();
     let all = list_all!(
         client,
         ListFindingsRequest {
@@ -117,21 +119,11 @@ async fn findings(it: Selection, kind: FindingType, ctx: &mut CliContext) -> Res
 
 async fn unused(it: Unused, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    let arn = full_arn(&client, it.principal).await?;
+    let arn = it.principal.unwrap_or_default();
     let all = list_all!(
         client,
         ListUnusedAccessRequest { principal_arn: arn.clone(), days: it.days, allow_stale: it.reading.allow_stale },
         findings
     );
     Ok(ReportArgs::default().outcome(all))
-}
-
-/// Expands the short name of a user, role or policy.
-pub(super) async fn full_arn(client: &ApiClient, text: Option<String>) -> Result<String, Error> {
-    let text = text.unwrap_or_default();
-    if matches!(text.split_once('/'), Some(("user" | "role" | "policy", _))) {
-        arn_in_own_account(client, &text).await
-    } else {
-        Ok(text)
-    }
 }

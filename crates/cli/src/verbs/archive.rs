@@ -68,7 +68,7 @@ pub struct Settings {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     drop_oldest: Option<bool>,
     /// Name, ARN or `alias/NAME` of the encryption key for new events; empty for the key of the bus
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY|ALIAS|ARN")]
     kms_key_identifier: Option<String>,
     /// Resource policy: JSON, a file, or `-` for stdin; empty for none
     #[arg(long, value_name = "JSON")]

@@ -12,7 +12,6 @@ use bascule_api::iam::v1::{
     ContextEntry, EvaluationResult, PolicyDecision, SimulatePrincipalPolicyRequest, SimulatePrincipalPolicyResponse,
 };
 use bascule_cli_io::client::ApiClient;
-use bascule_cli_io::client::account::arn_in_own_account;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::Exit;
 use bascule_cli_io::output::{CommandOutput, OutputBlock, authorization};
@@ -39,12 +38,13 @@ commands! {
 /// The decision to explain.
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// ARN of a user, role or role session. In your own account you can write `user/NAME` or `role/NAME`; include the
-    /// path if there is one
+    /// A user or role, or the ARN of a role session
+    #[arg(value_name = "USER|ROLE|ARN")]
     principal: String,
     /// Action, such as `events:PutEvents`
     action: String,
-    /// ARN of the resource [default: *]
+    /// The resource, as `NAME` or `KIND/NAME`, such as `bus/orders` [default: *]
+    #[arg(value_name = "RESOURCE|ARN")]
     resource: Option<String>,
     /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE")]
@@ -56,14 +56,14 @@ pub struct Explain {
 /// The decisions to make.
 #[derive(Debug, Args)]
 pub struct Simulate {
-    /// ARN of a user, role or role session. In your own account you can write `user/NAME` or `role/NAME`; include the
-    /// path if there is one
+    /// A user or role, or the ARN of a role session
+    #[arg(value_name = "USER|ROLE|ARN")]
     principal: String,
     /// Action, such as `events:PutEvents`; may be repeated
     #[arg(long = "action", value_name = "ACTION", required = true)]
     actions: Vec<String>,
-    /// ARN of a resource to check each action against; may be repeated [default: *]
-    #[arg(long = "resource", value_name = "ARN")]
+    /// A resource to check each action against, as `NAME` or `KIND/NAME`; may be repeated [default: *]
+    #[arg(long = "resource", value_name = "RESOURCE|ARN")]
     resources: Vec<String>,
     /// Condition key with comma-separated values (write `\,` for a literal comma); may be repeated
     #[arg(long = "key", value_name = "KEY=VALUE[,VALUE]")]
@@ -77,10 +77,10 @@ pub struct Simulate {
 }
 
 async fn explain(it: Explain, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let (principal, context_entries) = (PrincipalArg::parse(&it.principal)?, entries(&it.keys)?);
+    let (principal, context_entries) = (PrincipalArg::new(it.principal), entries(&it.keys)?);
     let client = ctx.connector.connect().await?;
     let request = SimulatePrincipalPolicyRequest {
-        policy_source_arn: principal.arn(&client).await?,
+        policy_source_arn: principal.arn.clone(),
         action_names: vec![it.action],
         resource_arns: it.resource.into_iter().collect(),
         context_entries: context_entries.clone(),
@@ -102,13 +102,13 @@ async fn explain(it: Explain, ctx: &mut CliContext) -> Result<CliOutcome, Error>
 }
 
 async fn simulate(it: Simulate, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let (principal, context_entries) = (PrincipalArg::parse(&it.principal)?, entries(&it.keys)?);
+    let (principal, context_entries) = (PrincipalArg::new(it.principal), entries(&it.keys)?);
     let inputs = &mut ctx.inputs;
     let policies = it.policies.iter().map(|path| inputs.policy("--policy", path));
     let policy_input_list = policies.collect::<Result<_, _>>()?;
     let client = ctx.connector.connect().await?;
     let request = SimulatePrincipalPolicyRequest {
-        policy_source_arn: principal.arn(&client).await?,
+        policy_source_arn: principal.arn.clone(),
         action_names: it.actions,
         resource_arns: it.resources,
         context_entries,
@@ -149,47 +149,25 @@ fn verdict(results: &[EvaluationResult]) -> Exit {
 
 /// The principal whose access is checked.
 #[derive(Debug, PartialEq, Eq)]
-enum PrincipalArg {
-    /// A principal given by ARN.
-    Arn(String),
-    /// The role of a session.
-    RoleOf {
-        /// The role's ARN.
-        role: String,
-        /// The session's ARN.
-        session: String,
-    },
-    /// A principal in the caller's account: `user/NAME` or `role/NAME`.
-    Own(String),
+struct PrincipalArg {
+    /// The ARN of a user or role.
+    arn: String,
+    /// The session's ARN, if the role was given by one of its sessions.
+    session: Option<String>,
 }
 
 impl PrincipalArg {
-    fn parse(text: &str) -> Result<Self, Error> {
-        let named = |kind: &str| text.strip_prefix(kind).is_some_and(|name| !name.is_empty());
-        if text.starts_with("arn:") {
-            return Ok(match role_of(text) {
-                Some(role) => Self::RoleOf { role, session: text.to_owned() },
-                None => Self::Arn(text.to_owned()),
-            });
-        }
-        if named("user/") || named("role/") {
-            return Ok(Self::Own(text.to_owned()));
-        }
-        let problem = format!("`{text}` is neither an ARN nor of the form `user/NAME` or `role/NAME`");
-        Err(Error::Argument { flag: "PRINCIPAL", problem })
-    }
-
-    async fn arn(&self, client: &ApiClient) -> Result<String, Error> {
-        match self {
-            Self::Arn(arn) | Self::RoleOf { role: arn, .. } => Ok(arn.clone()),
-            Self::Own(resource) => arn_in_own_account(client, resource).await,
+    fn new(arn: String) -> Self {
+        match role_of(&arn) {
+            Some(role) => Self { arn: role, session: Some(arn) },
+            None => Self { arn, session: None },
         }
     }
 
     /// If the principal is a session, adds a note that its role was evaluated instead. The session's own result may
     /// differ.
     fn with_session_note(&self, mut view: CommandOutput) -> CommandOutput {
-        if let Self::RoleOf { session, .. } = self {
+        if let Some(session) = &self.session {
             let text =
                 format!("this result is for the role; the session policy and tags of `{session}` were not evaluated");
             view.add(OutputBlock::Line(text));
@@ -244,26 +222,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn principals_are_given_by_arn_or_short_name() {
-        let rows = [
-            ("arn:aws:iam::000000000001:user/a/b", Some("Arn(\"arn:aws:iam::000000000001:user/a/b\")")),
-            (
-                "arn:aws:sts::000000000001:assumed-role/r/s",
-                Some(
-                    "RoleOf { role: \"arn:aws:iam::000000000001:role/r\", session: \"arn:aws:sts::000000000001:assumed-role/r/s\" }",
-                ),
-            ),
-            ("arn:aws:sts::000000000001:assumed-role/r", Some("Arn(\"arn:aws:sts::000000000001:assumed-role/r\")")),
-            ("user/team/shop", Some("Own(\"user/team/shop\")")),
-            ("role/r", Some("Own(\"role/r\")")),
-            ("role/", None),
-            ("shop", None),
-            ("group/a", None),
-            ("", None),
-        ];
-        for (text, expected) in rows {
-            let read = PrincipalArg::parse(text).ok().map(|it| format!("{it:?}"));
-            assert_eq!(read.as_deref(), expected, "{text}");
+    fn a_session_stands_for_its_role() {
+        for (text, role) in [
+            ("arn:aws:iam::000000000001:user/a/b", None),
+            ("arn:aws:sts::000000000001:assumed-role/r/s", Some("arn:aws:iam::000000000001:role/r")),
+            ("arn:aws:sts::000000000001:assumed-role/r", None),
+        ] {
+            let expected =
+                PrincipalArg { arn: role.unwrap_or(text).to_owned(), session: role.map(|_| text.to_owned()) };
+            assert_eq!(PrincipalArg::new(text.to_owned()), expected);
         }
     }
 

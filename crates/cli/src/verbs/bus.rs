@@ -17,7 +17,7 @@ use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::{commands, one, report};
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names, written_resource};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
 pub mod permission;
 pub mod policy;
@@ -93,10 +93,10 @@ pub struct BusSettingsArgs {
     #[arg(long)]
     description: Option<String>,
     /// Key that encrypts the bus's data key; leave empty to use the cluster's key
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY|ALIAS|ARN")]
     kms_key_identifier: Option<String>,
     /// Queue for events whose encryption failed permanently
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "QUEUE|ARN")]
     dead_letter_arn: Option<String>,
     /// Steps to write to the bus's delivery log
     #[arg(long, value_name = "LEVEL", ignore_case = true)]
@@ -214,7 +214,7 @@ async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(create.writing.request_id.as_ref())?,
         validate_only: create.writing.validate_only,
     };
-    let response = client.write(names::expanded(&client, &request).await?).await?;
+    let response = client.write(request).await?;
     confirm_protections(wanted, &create.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&create.writing, response.event_bus.as_ref().map(Record::of), "CreateEventBus", "event_bus")?;
@@ -242,7 +242,7 @@ async fn update(update: Update, ctx: &mut CliContext) -> Result<CliOutcome, Erro
         request_id: client.request_id(update.writing.request_id.as_ref())?,
         validate_only: update.writing.validate_only,
     };
-    let response = client.write(names::expanded(&client, &request).await?).await?;
+    let response = client.write(request).await?;
     confirm_protections(wanted, &update.writing, response.event_bus.as_ref())?;
     let bus =
         written_resource(&update.writing, response.event_bus.as_ref().map(Record::of), "UpdateEventBus", "event_bus")?;

@@ -91,7 +91,7 @@ pub struct Create {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     /// Name, ARN or `alias/NAME` of the encryption key for the secrets [default: the cluster's key]
-    #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "KEY|ALIAS|ARN", default_value = "", hide_default_value = true)]
     kms_key_identifier: String,
     #[command(flatten)]
     writing: WriteArgs,
@@ -112,7 +112,7 @@ pub struct Update {
     #[arg(long)]
     description: Option<String>,
     /// Name, ARN or `alias/NAME` of the encryption key for the secrets; empty for the cluster's key
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY|ALIAS|ARN")]
     kms_key_identifier: Option<String>,
     #[command(flatten)]
     writing: WriteArgs,

@@ -49,7 +49,7 @@ struct Selection {
     #[arg(long, value_name = "CODE")]
     reason: Option<String>,
     /// Only dead letters of this rule.
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "RULE|ARN")]
     rule_arn: Option<String>,
     /// All dead letters.
     #[arg(long)]
@@ -71,7 +71,7 @@ pub struct List {
     #[arg(long, value_name = "NAME", conflicts_with = "bus")]
     schedule_group: Option<String>,
     /// List only the dead letters of this rule
-    #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "RULE|ARN", default_value = "", hide_default_value = true)]
     rule_arn: String,
     /// List only dead letters with this error code, such as QUARANTINED
     #[arg(long, value_name = "CODE", default_value = "", hide_default_value = true)]

@@ -29,7 +29,7 @@ commands! {
     name: "Name, 1 to 64 characters from `.-_A-Za-z0-9`",
     required: {
         /// Connection that provides the credentials for requests
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "CONNECTION|ARN")]
         connection_arn: String => connection_arn,
         /// URL; each `*` in the path is replaced by one of the target's path parameters
         #[arg(long, value_name = "URL")]
@@ -49,7 +49,7 @@ commands! {
     create: CreateApiDestinationRequest {},
     list: ListApiDestinationsRequest {
         /// List only destinations that use this connection
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "CONNECTION|ARN")]
         connection_arn: String => connection_arn,
     },
     describe,

@@ -160,7 +160,8 @@ pub struct Create {
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("which").required(true).args(["arn", "all"]))]
 pub struct RotateDataKeys {
-    /// ARN of a bus, or of an archive or queue that has its own key
+    /// A bus, or an archive or queue that has its own key
+    #[arg(value_name = "BUS|ARCHIVE|QUEUE|ARN")]
     arn: Option<String>,
     /// All data keys of the cluster
     #[arg(long)]

@@ -64,8 +64,8 @@ commands! {
     Create {
         /// Name of the source: `aws.partner/PARTNER/NAME`, where NAME can have several parts
         name: String,
-        /// The customer's account: 12 digits
-        #[arg(long, value_name = "ID")]
+        /// The customer's account
+        #[arg(long, value_name = "ACCOUNT|ID")]
         account: String,
     } writing CreatePartnerEventSourceRequest { name, account } => report(NOUN, &name, "offered")
         .undo(format!("bascule event-source delete {name} --account {account}"));
@@ -73,8 +73,8 @@ commands! {
     Delete {
         /// Name of the source: `aws.partner/PARTNER/NAME`, where NAME can have several parts
         name: String,
-        /// The customer's account: 12 digits
-        #[arg(long, value_name = "ID")]
+        /// The customer's account
+        #[arg(long, value_name = "ACCOUNT|ID")]
         account: String,
     } writing => {
         let client = ctx.connector.connect().await?;

@@ -28,11 +28,11 @@ commands! {
         record_fields: String => record_fields,
     },
     create: CreateLogDeliveryRequest {
-        /// ARN of the source
-        #[arg(long, value_name = "ARN", required = true)]
+        /// The delivery source
+        #[arg(long, value_name = "LOG_SOURCE|ARN", required = true)]
         source: String => delivery_source_arn,
-        /// ARN of the destination
-        #[arg(long, value_name = "ARN", required = true)]
+        /// The delivery destination
+        #[arg(long, value_name = "LOG_DESTINATION|ARN", required = true)]
         destination: String => delivery_destination_arn,
         /// Tag; may be repeated
         #[arg(long = "tag", value_name = "KEY=VALUE")]

@@ -24,7 +24,7 @@ commands! {
         #[arg(long, value_name = "DAYS")]
         retention_days: u32 => retention_days,
         /// Name, ARN or `alias/NAME` of the encryption key for new events; empty for the cluster's key
-        #[arg(long, value_name = "KEY")]
+        #[arg(long, value_name = "KEY|ALIAS|ARN")]
         kms_key_identifier: String => kms_key_identifier,
         /// Refuse to delete the group
         #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]

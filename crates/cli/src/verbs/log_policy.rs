@@ -18,8 +18,8 @@ commands! {
     },
     optional: {},
     create: CreateLogPolicyRequest {
-        /// ARN of the only log group that it applies to
-        #[arg(long, value_name = "ARN")]
+        /// The only log group that it applies to
+        #[arg(long, value_name = "LOG_GROUP|ARN")]
         log_group: String => log_group_arn,
     },
     list,

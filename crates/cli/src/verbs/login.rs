@@ -30,7 +30,7 @@ pub struct LoginArgs {
     /// The CAs that verify it, as PEM; by default the system's
     #[arg(long, value_name = "FILE")]
     ca: Option<PathBuf>,
-    /// The role; its trust policy must allow the token
+    /// ARN of the role; its trust policy must allow the token
     #[arg(long, value_name = "ARN")]
     role: String,
     /// The file with the OpenID Connect token

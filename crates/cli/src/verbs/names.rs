@@ -1,73 +1,45 @@
-//! Turns names into ARNs of the caller's account, wherever a request needs an ARN.
+//! Turns the names that `list` commands print into ARNs and ids.
+//!
+//! In: what the user wrote, and what the argument accepts.
+//! Out: the ARN or id for the request.
+//! Never: picks one of several things with the same name, or calls the cluster for an ARN.
+//!
+//! A flag takes part by having a value name from [`accepted::ALL`], such as `ROLE|ARN`. Its command then gets the ARN.
 
 use bascule_api::fields::Fields;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
-use bascule_api::json::ContractMessage;
 use bascule_api::reasons::Reason;
 use bascule_cli_io::client::ApiClient;
+use bascule_cli_io::client::account::arn_in_own_account;
 use bascule_cli_io::error::Error;
 use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
 
-/// An ARN's service, and what stands before the name.
-type Form = (&'static str, &'static str);
+use crate::verbs::names::accepted::{Accepted, Miss};
+use crate::verbs::names::kinds::{Form, Kind};
 
-const QUEUE: Form = ("sqs", "");
-const ROLE: Form = ("iam", "role/");
-const LOG_GROUP: Form = ("logs", "log-group:");
+pub mod accepted;
+pub mod arguments;
+mod kinds;
+#[cfg(test)]
+mod tests;
 
-/// The fields that take a name, by the end of their full names.
-const FIELDS: [(&str, Form); 12] = [
-    (".DeadLetterConfig.arn", QUEUE),
-    (".dead_letter_target_arn", QUEUE),
-    (".Target.role_arn", ROLE),
-    (".ScheduleTarget.role_arn", ROLE),
-    (".PutRuleRequest.role_arn", ROLE),
-    ("PipeRequest.role_arn", ROLE),
-    ("PipeRequest.dead_letter_queue_arn", QUEUE),
-    (".connection_arn", ("events", "connection/")),
-    (".schema_arn", ("schemas", "schema/")),
-    (".log_group_arn", LOG_GROUP),
-    (".delivery_source_arn", ("logs", "delivery-source:")),
-    (".delivery_destination_arn", ("logs", "delivery-destination:")),
-];
-const TARGET_FIELDS: [&str; 6] = [
-    ".Target.arn",
-    ".ScheduleTarget.arn",
-    ".ListRuleNamesByTargetRequest.target_arn",
-    "PipeRequest.source",
-    "PipeRequest.enrichment",
-    "PipeRequest.target",
-];
-/// A target is `KIND/NAME`, or the name of a queue.
-const TARGET_KINDS: [(&str, Form); 8] = [
-    ("queue/", QUEUE),
-    ("bus/", ("events", "event-bus/")),
-    ("destination/", ("events", "api-destination/")),
-    ("log-group/", LOG_GROUP),
-    ("kafka/", ("bascule", "target/kafka/")),
-    ("nats/", ("bascule", "target/nats/")),
-    ("rabbitmq/", ("bascule", "target/rabbitmq/")),
-    ("grpc/", ("bascule", "target/grpc/")),
-];
-
-/// Returns the form and the name if the field holds a name. Anything else is left to the cluster to judge.
-fn name_in<'a>(field: &str, text: &'a str) -> Option<(Form, &'a str)> {
-    if text.is_empty() || text.contains(':') {
-        return None;
-    }
-    if TARGET_FIELDS.iter().any(|end| field.ends_with(end)) {
-        let of_kind = TARGET_KINDS.iter().find_map(|(kind, form)| Some((*form, text.strip_prefix(kind)?)));
-        return of_kind.or_else(|| (!text.contains('/')).then_some((QUEUE, text)));
-    }
-    let (_, form) = FIELDS.iter().find(|(end, _)| field.ends_with(end))?;
-    Some((*form, text.strip_prefix(form.1).unwrap_or(text)))
-}
+/// The service whose ARNs have no region.
+const IAM: &str = "iam";
 
 /// The ARN of a resource in `scope`.
 pub fn arn(scope: &Scope, service: &str, resource: &str) -> String {
-    let region = if service == ROLE.0 { "" } else { scope.region() };
+    let region = if service == IAM { "" } else { scope.region() };
     format!("arn:{}:{service}:{region}:{}:{resource}", scope.partition(), scope.account())
+}
+
+/// The ARN of a rule, given its name or ARN, and the ARN of its bus.
+pub fn rule_arn(bus_arn: &str, rule: &str) -> String {
+    match bus_arn.split_once(":event-bus/").filter(|_| !rule.starts_with("arn:")) {
+        Some((scope, "default")) => format!("{scope}:rule/{rule}"),
+        Some((scope, bus)) => format!("{scope}:rule/{bus}/{rule}"),
+        None => rule.to_owned(),
+    }
 }
 
 /// Asks for the caller's partition, region and account. That needs no permission.
@@ -89,66 +61,164 @@ pub async fn own_scope(client: &ApiClient) -> Result<Scope, Error> {
     })
 }
 
-/// Replaces the names in a request. It calls the cluster only if there is one.
-///
-/// # Errors
-/// Fails like [`own_scope`].
-pub async fn expand(client: &ApiClient, request: &mut Fields) -> Result<(), Error> {
-    let mut has_name = false;
-    request.visit_texts(&mut |field, text| has_name |= name_in(field, text).is_some());
-    if has_name {
-        expand_in(&own_scope(client).await?, request);
+/// Something that has the name which was asked for.
+struct Found {
+    kind: &'static Kind,
+    /// Its ARN or id.
+    value: String,
+}
+
+/// Resolves the names of one command.
+pub struct Resolver<'a> {
+    client: &'a ApiClient,
+    scope: Option<Scope>,
+    /// What the user should know about how a name was understood.
+    pub notes: Vec<String>,
+}
+
+impl<'a> Resolver<'a> {
+    /// A resolver that asks through `client`.
+    pub const fn new(client: &'a ApiClient) -> Self {
+        Self { client, scope: None, notes: Vec::new() }
     }
-    Ok(())
-}
 
-/// Like [`expand`], for a request with a type.
-///
-/// # Errors
-/// Fails like [`own_scope`].
-pub async fn expanded<M: ContractMessage>(client: &ApiClient, request: &M) -> Result<M, Error> {
-    let mut fields = Fields::of(request);
-    expand(client, &mut fields).await?;
-    Ok(fields.message())
-}
-
-fn expand_in(scope: &Scope, request: &mut Fields) {
-    request.visit_texts(&mut |field, text| {
-        if let Some(((service, before), name)) = name_in(field, text) {
-            *text = arn(scope, service, &format!("{before}{name}"));
+    /// Returns the ARN or id that `text` stands for. `flag` is for errors.
+    ///
+    /// # Errors
+    /// Fails if the name is unknown or ambiguous, or if it cannot be looked up.
+    pub async fn resolve(&mut self, flag: &str, accepted: &Accepted, text: &str) -> Result<String, Error> {
+        if !accepted.is_name(text) {
+            return Ok(text.to_owned());
         }
-    });
-}
+        match accepted.kind_in(text) {
+            Some((kind, name)) => match kind.form_of(name) {
+                Some(form) => self.build(flag, form, name).await,
+                None => {
+                    let found = self.find(&[kind], name).await.map_err(|error| not_listed(flag, name, error))?;
+                    only(flag, name, found)?.map(|it| it.value).ok_or_else(|| unknown(flag, name, kind.noun, &[kind]))
+                }
+            },
+            None => self.resolve_bare(flag, accepted, text).await,
+        }
+    }
 
-#[cfg(test)]
-mod tests {
-    use bascule_api::v1::{DeadLetterConfig, PutTargetsRequest, Target};
-
-    use super::*;
-
-    #[test]
-    fn names_become_arns_and_all_else_stays() {
-        let scope = Scope::new("aws", "eu-west-1", AccountId::from_number(1).unwrap()).unwrap();
-        let request = |arn: &str, role_arn: &str, queue: &str| {
-            let dead_letter_config = Some(DeadLetterConfig { arn: queue.to_owned() });
-            let (id, arn, role_arn) = ("t".to_owned(), arn.to_owned(), role_arn.to_owned());
-            let targets = vec![Target { id, arn, role_arn, dead_letter_config, ..Default::default() }];
-            Fields::of(&PutTargetsRequest { rule: "r".to_owned(), targets, ..Default::default() })
+    async fn resolve_bare(&mut self, flag: &str, accepted: &Accepted, name: &str) -> Result<String, Error> {
+        // A name with its path or parent says all that a list would.
+        let is_complete = name.contains('/') && (accepted.guess)(name, Miss::Absent).is_some();
+        let tiers = if accepted.is_looked_up && !is_complete { accepted.tiers } else { &[] };
+        let mut denial = None;
+        for (index, kinds) in tiers.iter().enumerate() {
+            let found = match self.find(kinds, name).await {
+                Ok(found) => found,
+                // Later tiers are not tried, since the name may belong to this one.
+                Err(error) if error.reason() == Some(Reason::AccessDenied) => {
+                    denial = Some(error);
+                    break;
+                }
+                Err(error) => return Err(error),
+            };
+            if let Some(Found { kind, value }) = only(flag, name, found)? {
+                if index > 0 && accepted.notes_later_tiers {
+                    self.notes.push(format!("`{name}` is the {} `{value}`", kind.noun));
+                }
+                return Ok(value);
+            }
+        }
+        let miss = if denial.is_some() { Miss::Denied } else { Miss::Absent };
+        let Some(guess) = (accepted.guess)(name, miss) else {
+            return Err(match denial {
+                Some(error) => not_listed(flag, name, error),
+                None => unknown(flag, name, accepted.noun, &accepted.tiers.concat()),
+            });
         };
-        for (given, expected) in [
-            ("orders.fifo", "arn:aws:sqs:eu-west-1:000000000001:orders.fifo"),
-            ("queue/orders", "arn:aws:sqs:eu-west-1:000000000001:orders"),
-            ("bus/default", "arn:aws:events:eu-west-1:000000000001:event-bus/default"),
-            ("log-group//aws/a", "arn:aws:logs:eu-west-1:000000000001:log-group:/aws/a"),
-            ("function/f", "function/f"),
-            ("arn:aws:sqs:us-east-1:000000000002:q", "arn:aws:sqs:us-east-1:000000000002:q"),
-            ("https://example.com", "https://example.com"),
-            ("", ""),
-        ] {
-            let mut fields = request(given, "role/send", "failed");
-            expand_in(&scope, &mut fields);
-            let (role, queue) = ("arn:aws:iam::000000000001:role/send", "arn:aws:sqs:eu-west-1:000000000001:failed");
-            assert_eq!(fields, request(expected, role, queue));
+        match accepted.kind_in(&guess).and_then(|(kind, name)| Some((kind.form?, name))) {
+            Some((form, name)) => self.build(flag, form, name).await,
+            None => Ok(guess),
         }
+    }
+
+    /// Builds the ARN of something in the caller's account, which need not exist.
+    async fn build(&mut self, flag: &str, form: Form, name: &str) -> Result<String, Error> {
+        let name = match name.strip_prefix("default/").filter(|_| form == kinds::RULE_FORM) {
+            // The ARN of a rule on the default bus does not name the bus, so a wildcard would match other buses too.
+            Some(rule) if rule.contains(['*', '?']) => {
+                let hint = "name one rule of the default bus, or leave out `default/` to mean any bus".to_owned();
+                let problem = format!("`{name}` would also match rules on other buses");
+                return Err(Error::Name { flag: flag.to_owned(), problem, hint });
+            }
+            Some(rule) => rule,
+            None => name,
+        };
+        let resource = format!("{}{name}", form.before_name);
+        if form.service == IAM && self.scope.is_none() {
+            // This also works with nodes that do not tell their region.
+            return arn_in_own_account(self.client, &resource).await;
+        }
+        let scope = match self.scope.take() {
+            Some(scope) => scope,
+            None => own_scope(self.client).await?,
+        };
+        Ok(arn(self.scope.insert(scope), form.service, &resource))
+    }
+
+    /// Lists one kind after the other, so that a caller with few rights causes one denial and not many.
+    async fn find(&self, kinds: &[&'static Kind], name: &str) -> Result<Vec<Found>, Error> {
+        let mut found = Vec::new();
+        for &kind in kinds {
+            let mut requests = vec![kind.request(name)];
+            if let Some((parent, field)) = kind.parent {
+                let within = |it: &Fields| {
+                    let mut request = kind.request(name);
+                    request.set_text(field, it.text(parent.name_field));
+                    request
+                };
+                requests = self.list(parent, &parent.request("")).await?.iter().map(within).collect();
+            }
+            for request in &requests {
+                let all = self.list(kind, request).await?;
+                let named = all.iter().filter(|it| it.text(kind.name_field) == name);
+                found.extend(named.map(|it| Found { kind, value: it.text(kind.value_field) }));
+            }
+        }
+        Ok(found)
+    }
+
+    async fn list(&self, kind: &Kind, request: &Fields) -> Result<Vec<Fields>, Error> {
+        // The name is impossible for this kind, the cluster does not have the kind yet, or its parent was just deleted.
+        let none =
+            [Reason::ValidationFailed, Reason::OperationUnknown, Reason::FeatureNotReady, Reason::ResourceNotFound];
+        match kind.list.list(self.client, request, false).await {
+            Err(error) if error.reason().is_some_and(|reason| none.contains(&reason)) => Ok(Vec::new()),
+            other => other,
+        }
+    }
+}
+
+/// Returns what was found, unless it is more than one thing.
+fn only(flag: &str, name: &str, mut found: Vec<Found>) -> Result<Option<Found>, Error> {
+    if found.len() < 2 {
+        return Ok(found.pop());
+    }
+    let candidates: Vec<String> = found.iter().map(|it| format!("`{}`", it.kind.spelling(name, &it.value))).collect();
+    let hint = format!("write one of {}", candidates.join(", "));
+    Err(Error::Name { flag: flag.to_owned(), problem: format!("the name `{name}` is ambiguous"), hint })
+}
+
+fn unknown(flag: &str, name: &str, noun: &str, kinds: &[&Kind]) -> Error {
+    let mut lists: Vec<String> = kinds.iter().map(|kind| format!("`bascule {} list`", kind.command)).collect();
+    lists.dedup();
+    let hint = match lists.len() {
+        1..=3 => format!("give an ARN or id, or a name from {}", lists.join(" or ")),
+        _ => "give an ARN, or a name that a `list` command prints".to_owned(),
+    };
+    Error::Name { flag: flag.to_owned(), problem: format!("no {noun} is named `{name:.200}`"), hint }
+}
+
+fn not_listed(flag: &str, name: &str, error: Error) -> Error {
+    match error.reason() {
+        Some(Reason::AccessDenied) => {
+            Error::NameNotLookedUp { flag: flag.to_owned(), name: name.to_owned(), source: Box::new(error) }
+        }
+        _ => error,
     }
 }

@@ -32,18 +32,22 @@ commands! {
     Policy(verb: control::Verb) => control::run(verb, ctx).await;
     /// Attach a control policy to the root, a unit or an account
     Attach {
-        /// Id of the root, a unit or an account
+        /// A unit, an account, or the id of the root
+        #[arg(value_name = "UNIT|ACCOUNT|ID")]
         target: String,
-        /// ARN of the control policy
+        /// The control policy
+        #[arg(value_name = "CONTROL_POLICY|ARN")]
         arn: String,
     } writing AttachControlPolicyRequest { policy_arn: arn, target_id: target }
     => report("control policy", &arn, &format!("attached to `{target}`"))
         .undo(format!("bascule org detach {target} {arn}"));
     /// Detach a control policy
     Detach {
-        /// Id of the root, a unit or an account
+        /// A unit, an account, or the id of the root
+        #[arg(value_name = "UNIT|ACCOUNT|ID")]
         target: String,
-        /// ARN of the control policy
+        /// The control policy
+        #[arg(value_name = "CONTROL_POLICY|ARN")]
         arn: String,
     } writing DetachControlPolicyRequest { policy_arn: arn, target_id: target }
     => report("control policy", &arn, &format!("detached from `{target}`"))

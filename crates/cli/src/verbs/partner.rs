@@ -13,8 +13,8 @@ commands! {
     command: "partner",
     name: "The NAME in `aws.partner/NAME/...`, 1 to 64 characters from `.-_A-Za-z0-9`",
     required: {
-        /// Account that acts as the partner: 12 digits
-        #[arg(long, value_name = "ID")]
+        /// Account that acts as the partner
+        #[arg(long, value_name = "ACCOUNT|ID")]
         account: String => account,
         /// Ed25519 public key as a file or `whpk_...`, or the id of one of the account's access keys; may be repeated,
         /// and replaces earlier keys

@@ -43,8 +43,7 @@ commands! {
     ctx;
     /// Create a pipe
     ///
-    /// A flag is named like its field in the API and in files, unless its help names another field. Wherever a flag
-    /// takes the ARN of a queue, role or connection, it takes the name too.
+    /// A flag is named like its field in the API and in files, unless its help names another field.
     Create(it: Box<Create>) => create(*it, ctx).await;
     /// List the account's pipes
     List {
@@ -52,7 +51,7 @@ commands! {
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
         /// List only pipes that read their source with this connection
-        #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+        #[arg(long, value_name = "CONNECTION|ARN", default_value = "", hide_default_value = true)]
         connection_arn: String,
     } reading => list(prefix, connection_arn, reading, ctx).await;
     /// Show the settings of a pipe

@@ -15,7 +15,6 @@ use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::policy;
 
-use crate::verbs::principal::policy_arn;
 use crate::verbs::resource::{commands, report};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
@@ -35,15 +34,17 @@ commands! {
     } reading ListPoliciesRequest { scope: scope as i32 } all policies => policy::list;
     /// Show a policy and all its versions
     Show {
-        /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
+        /// The policy
+        #[arg(value_name = "POLICY|ARN")]
         arn: String,
-    } reading GetPolicyRequest { policy_arn: policy_arn("ARN", &arn)? }.policy => policy::one;
+    } reading GetPolicyRequest { policy_arn: arn }.policy => policy::one;
     /// Delete a policy and all its versions; the policy must be detached first
     Delete {
-        /// ARN
+        /// The policy
+        #[arg(value_name = "POLICY|ARN")]
         arn: String,
-    } writing DeletePolicyRequest { policy_arn: policy_arn("ARN", &arn)? }
-    => report("policy", &policy_arn("ARN", &arn)?, "deleted");
+    } writing DeletePolicyRequest { policy_arn: arn }
+    => report("policy", &arn, "deleted");
     /// Manage a policy's versions
     #[command(subcommand)]
     Version(verb: version::Verb) => version::run(verb, ctx).await;

@@ -11,20 +11,17 @@ use clap::Args;
 use bascule_cli_io::client::principal::UserOrRole;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::{Record, RecordValue};
-use bascule_model::name::PolicyName;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
-
-/// How the names of built-in identity policies start.
-const BUILTIN_PREFIXES: [&str; 3] = ["Bascule", "Amazon", "AWS"];
 
 /// The policy to attach or detach.
 #[derive(Debug, Args)]
 pub struct Attachment {
     /// Name
     pub name: String,
-    /// Policy ARN, or the name of a built-in policy such as `BasculePublisher`
+    /// Managed policy, such as `BasculePublisher`
+    #[arg(value_name = "POLICY|ARN")]
     pub policy: String,
     #[command(flatten)]
     pub writing: WriteArgs,
@@ -81,40 +78,13 @@ pub struct Untag {
     pub writing: WriteArgs,
 }
 
-/// Returns the ARN of a managed policy, given its ARN or the name of a built-in policy.
-///
-/// # Errors
-/// Fails with [`Error::Argument`].
-pub fn policy_arn(flag: &'static str, text: &str) -> Result<String, Error> {
-    if text.starts_with("arn:") {
-        return Ok(text.to_owned());
-    }
-    if BUILTIN_PREFIXES.iter().any(|prefix| text.starts_with(prefix)) && PolicyName::parse(text).is_ok() {
-        return Ok(format!("arn:aws:iam::aws:policy/{text}"));
-    }
-    let problem = format!(
-        "`{text}` is neither an ARN nor a built-in policy name (those start with `Bascule`, `Amazon` or `AWS`); see \
-         `bascule policy list`"
-    );
-    Err(Error::Argument { flag, problem })
-}
-
-/// Resolves `--boundary` with [`policy_arn`]. Empty means no boundary.
-///
-/// # Errors
-/// Fails with [`Error::Argument`].
-pub fn boundary_arn(text: &str) -> Result<String, Error> {
-    if text.is_empty() { Ok(String::new()) } else { policy_arn("--boundary", text) }
-}
-
 /// Attaches a managed policy, and says how to detach it.
 ///
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
 pub async fn run_attach(kind: UserOrRole, it: Attachment, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let policy = policy_arn("POLICY", &it.policy)?;
-    let control_index = kind.attach(&ctx.connector.connect().await?, &it.writing, &it.name, &policy).await?;
-    Ok(attachment_outcome(kind, &it, &policy, control_index, ("attached to", "detach")))
+    let control_index = kind.attach(&ctx.connector.connect().await?, &it.writing, &it.name, &it.policy).await?;
+    Ok(attachment_outcome(kind, &it, control_index, ("attached to", "detach")))
 }
 
 /// Detaches a managed policy, and says how to attach it.
@@ -122,18 +92,12 @@ pub async fn run_attach(kind: UserOrRole, it: Attachment, ctx: &mut CliContext) 
 /// # Errors
 /// Fails if the input is invalid or an API call fails.
 pub async fn run_detach(kind: UserOrRole, it: Attachment, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let policy = policy_arn("POLICY", &it.policy)?;
-    let control_index = kind.detach(&ctx.connector.connect().await?, &it.writing, &it.name, &policy).await?;
-    Ok(attachment_outcome(kind, &it, &policy, control_index, ("detached from", "attach")))
+    let control_index = kind.detach(&ctx.connector.connect().await?, &it.writing, &it.name, &it.policy).await?;
+    Ok(attachment_outcome(kind, &it, control_index, ("detached from", "attach")))
 }
 
-fn attachment_outcome(
-    kind: UserOrRole,
-    it: &Attachment,
-    policy: &str,
-    control_index: u64,
-    (done, undo): (&str, &str),
-) -> CliOutcome {
+fn attachment_outcome(kind: UserOrRole, it: &Attachment, control_index: u64, (done, undo): (&str, &str)) -> CliOutcome {
+    let policy = &it.policy;
     let text = change_message(&it.writing, "policy", policy, &format!("{done} {} `{}`", kind.word(), it.name));
     let undo = format!("bascule {} {undo} {} {policy}", kind.word(), it.name);
     CliOutcome::changed(text, Record::new(), control_index).with_undo(&it.writing, undo)
@@ -182,26 +146,4 @@ pub async fn run_untag(kind: UserOrRole, it: Untag, ctx: &mut CliContext) -> Res
     let control_index = kind.untag(&ctx.connector.connect().await?, &it.writing, &it.name, it.keys.clone()).await?;
     let json = Record::new().items("TagKeys", it.keys.into_iter().map(RecordValue::Text).collect());
     Ok(CliOutcome::changed(change_message(&it.writing, kind.word(), &it.name, "untagged"), json, control_index))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn policies_are_given_by_arn_or_built_in_name() {
-        let own = "arn:aws:iam::000000000001:policy/team/Shop";
-        let rows = [
-            (own, Some(own)),
-            ("BasculePublisher", Some("arn:aws:iam::aws:policy/BasculePublisher")),
-            ("Bascule/Publisher", None),
-            ("Shop", None),
-            ("", None),
-        ];
-        for (text, expected) in rows {
-            assert_eq!(policy_arn("--attach", text).ok().as_deref(), expected, "{text}");
-        }
-        assert_eq!(boundary_arn("").unwrap(), "");
-        assert!(boundary_arn("Shop").unwrap_err().to_string().starts_with("`--boundary`: `Shop` is neither"));
-    }
 }

@@ -72,7 +72,7 @@ pub struct List {
     #[arg(long, value_parser = parse_state)]
     state: Vec<i32>,
     /// List only replays of this archive, or of this bus's dead letters
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "ARCHIVE|BUS|ARN")]
     source_arn: Option<String>,
     #[command(flatten)]
     reading: ReadArgs,

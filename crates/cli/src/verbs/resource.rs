@@ -15,7 +15,7 @@ use bascule_cli_io::output::{self, Column, CommandOutput, OutputBlock};
 use bascule_pattern::lint::Code;
 use bascule_plan::resource_type::{ResourceType, warning};
 
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message, names};
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, change_message};
 
 pub mod flags;
 mod macros;
@@ -50,12 +50,11 @@ fn record(message: &Fields) -> Record {
 pub async fn create(
     kind: &ResourceType,
     command: &str,
-    mut request: Fields,
+    request: Fields,
     writing: &WriteArgs,
     ctx: &CliContext,
 ) -> Result<Reply, Error> {
     let client = ctx.connector.connect().await?;
-    names::expand(&client, &mut request).await?;
     let operation = &kind.operations.create;
     let response = operation.write(&client, &request, writing).await?;
     let resource = written(operation, &response, writing)?;
@@ -91,12 +90,11 @@ pub async fn change(
     kind: &ResourceType,
     operation: &Operation,
     done: &str,
-    mut request: Fields,
+    request: Fields,
     writing: &WriteArgs,
     ctx: &CliContext,
 ) -> Result<Reply, Error> {
     let client = ctx.connector.connect().await?;
-    names::expand(&client, &mut request).await?;
     let response = operation.write(&client, &request, writing).await?;
     let resource = written(operation, &response, writing)?;
     let text = change_message(writing, kind.noun, &kind.name_in(&request), done);
@@ -140,14 +138,13 @@ pub async fn describe(
 /// Fails if an API call fails.
 pub async fn list(
     kind: &ResourceType,
-    mut request: Fields,
+    request: Fields,
     columns: &[Column],
     wide: &[Column],
     reading: ReadArgs,
     ctx: &CliContext,
 ) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
-    names::expand(&client, &mut request).await?;
     let all = kind.operations.list.list(&client, &request, reading.allow_stale).await?;
     let (records, none) = (all.iter().map(record).collect(), format!("no {}", kind.plural));
     Ok(CliOutcome::done(CommandOutput::list(kind.section(), records, columns, wide, &none)))

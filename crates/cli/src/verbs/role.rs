@@ -16,8 +16,8 @@ use bascule_cli_io::output::principal;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::principal::{
-    Attachment, DeletePolicy, PutPolicy, Tag, Untag, boundary_arn, run_attach, run_delete_policy, run_detach,
-    run_put_policy, run_tag, run_untag,
+    Attachment, DeletePolicy, PutPolicy, Tag, Untag, run_attach, run_delete_policy, run_detach, run_put_policy,
+    run_tag, run_untag,
 };
 use crate::verbs::resource::{commands, report};
 use crate::verbs::role::trust::TrustArgs;
@@ -44,14 +44,14 @@ commands! {
         #[arg(long, value_name = "SECONDS")]
         max_session_seconds: Option<u32>,
         /// Permissions boundary: a managed policy that sets the role's maximum permissions
-        #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+        #[arg(long, value_name = "POLICY|ARN", default_value = "", hide_default_value = true)]
         boundary: String,
         /// Tag; may be repeated
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
     } writing CreateRoleRequest {
         role_name: name, path, description, tags: parse_pairs("--tag", &tags)?,
-        permissions_boundary: boundary_arn(&boundary)?, assume_role_policy_document: trust.document(&mut ctx.inputs)?,
+        permissions_boundary: boundary, assume_role_policy_document: trust.document(&mut ctx.inputs)?,
         max_session_duration_seconds: max_session_seconds.unwrap_or_default()
     } => report("role", &name, "created").undo(format!("bascule role delete {name}"));
     /// List the account's roles
@@ -77,11 +77,11 @@ commands! {
         #[arg(long, value_name = "SECONDS")]
         max_session_seconds: Option<u32>,
         /// Permissions boundary: a managed policy that sets the role's maximum permissions; an empty value removes it
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "POLICY|ARN")]
         boundary: Option<String>,
     } writing UpdateRoleRequest {
         role_name: name, description, max_session_duration_seconds: max_session_seconds,
-        permissions_boundary: boundary.as_deref().map(boundary_arn).transpose()?
+        permissions_boundary: boundary
     } => report("role", &name, "changed");
     /// Delete a role with its inline policies
     Delete {

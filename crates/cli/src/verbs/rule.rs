@@ -14,7 +14,7 @@ use bascule_cli_io::output::rule;
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::one;
 use crate::verbs::resource::{commands, report};
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names, required_field};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, required_field};
 
 commands! {
     ctx;
@@ -106,7 +106,7 @@ pub struct Put {
     #[arg(long, default_value = "", hide_default_value = true)]
     description: String,
     /// Role for targets without a role of their own
-    #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "ROLE|ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
     /// Tag to set if the rule is new; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
@@ -139,7 +139,7 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let response = client.write(names::expanded(&client, &request).await?).await;
+    let response = client.write(request).await;
     let response = response.map_err(|error| locate(error, put.pattern.as_deref().unwrap_or_default(), &pattern))?;
     let json = Record::new().text("RuleArn", &response.rule_arn);
     Ok(CliOutcome::changed(change_message(&put.writing, "rule", &put.name, "written"), json, response.control_index)

@@ -12,8 +12,6 @@ use bascule_api::v1::{
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::{Column, OutputBlock, history};
 use bascule_model::cause::Cause;
-use bascule_model::schedule::timetable::local_time;
-use bascule_model::time::Millis;
 use bascule_plan::catalog::schedules::SCHEDULE;
 use bascule_plan::current::generic::describe;
 
@@ -22,6 +20,8 @@ use crate::verbs::resource::flags::{free_text, one_of};
 use crate::verbs::resource::{self, set_field};
 use crate::verbs::role::least::Purpose;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, names};
+
+mod times;
 
 const COLUMNS: [Column; 5] = [
     ("GROUP", "GroupName"),
@@ -99,6 +99,10 @@ pub struct Change {
     #[command(flatten)]
     named: Named,
     /// When it is due: `at(2027-01-31T09:00:00)`, `rate(5 minutes)` or `cron(0 9 ? * MON-FRI *)`
+    ///
+    /// The time in `at(…)` may have a fraction, which is rounded up to a whole second, and `Z` or an offset, as in
+    /// `at(2027-01-31T09:00:00.000Z)`. Such a time is converted to the schedule's time zone. If it is in the second
+    /// pass of an hour which that zone repeats, the zone becomes UTC.
     #[arg(long)]
     expression: Option<String>,
     /// Time zone of the expression and the dates, such as `Europe/Berlin` or `UTC+05:30`; the default is UTC
@@ -120,11 +124,12 @@ pub struct Change {
     #[arg(long, value_name = "ACTION", ignore_case = true,
         value_parser = one_of([("none", ActionAfterCompletion::None), ("delete", ActionAfterCompletion::Delete)]))]
     after_completion: Option<i32>,
-    /// What it invokes: an ARN, a queue's name, `bus/NAME`, `destination/NAME` or `log-group/NAME`
-    #[arg(long, value_name = "ARN")]
+    /// What it invokes: a queue, bus, destination or log group. A bare name means a queue if there is one; `KIND/NAME`,
+    /// such as `bus/orders` or `kafka/orders`, is exact
+    #[arg(long, value_name = "TARGET|ARN")]
     target_arn: Option<String>,
     /// Role that invokes the target; it must trust scheduler.amazonaws.com
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "ROLE|ARN")]
     role_arn: Option<String>,
     /// Create a role that lets only this schedule group invoke only this target, and use it
     ///
@@ -153,7 +158,7 @@ pub struct Change {
     #[arg(long, value_name = "SECONDS")]
     max_event_age_seconds: Option<u32>,
     /// Queue for runs that could not be delivered; empty for none
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "QUEUE|ARN")]
     dead_letter_arn: Option<String>,
     /// Description, at most 512 characters
     #[arg(long)]
@@ -203,29 +208,17 @@ fn states() -> ValueParser {
     one_of([("enabled", ScheduleState::Enabled), ("disabled", ScheduleState::Disabled)])
 }
 
-/// Reads a time with an offset, or else one in the schedule's zone. The API takes the time zero as none.
-fn time_or_none(flag: &'static str, text: &str, zone: &str) -> Result<Millis, Error> {
-    if text.is_empty() {
-        return Ok(Millis(0));
-    }
-    Millis::parse(text).or_else(|_| local_time(flag, text, zone)).map_err(|fault| {
-        let problem = match local_time(flag, text, "") {
-            Ok(_) => fault.to_string(),
-            Err(_) => "expected a date such as 2027-11-23, or a time such as 2027-11-23T09:30 or 2027-11-23T09:30:00Z"
-                .to_owned(),
-        };
-        Error::Argument { flag, problem }
-    })
-}
-
 /// Returns the definition `old` with the given flags.
 fn changed(old: &Fields, args: Change, ctx: &mut CliContext) -> Result<(Fields, WriteArgs), Error> {
     let mut request: CreateScheduleRequest = old.converted();
-    set_field!(request, ctx, args.expression, schedule_expression);
     set_field!(request, ctx, args.time_zone, schedule_expression_timezone);
     let zone = &request.schedule_expression_timezone;
-    let date = |flag, text: Option<String>| text.map(|it| time_or_none(flag, &it, zone).map(timestamp)).transpose();
+    let date =
+        |flag, text: Option<String>| text.map(|it| times::time_or_none(flag, &it, zone).map(timestamp)).transpose();
     let (start, end) = (date("--start", args.start)?, date("--end", args.end)?);
+    if let Some(expression) = args.expression {
+        (request.schedule_expression, request.schedule_expression_timezone) = times::for_scheduler(&expression, zone)?;
+    }
     set_field!(request, ctx, start, start_date);
     set_field!(request, ctx, end, end_date);
     set_field!(request, ctx, args.state, state);
@@ -264,7 +257,7 @@ async fn put(old: Option<Fields>, args: Change, ctx: &mut CliContext) -> Result<
         return send(request, &writing).await;
     }
     let client = ctx.connector.connect().await?;
-    let mut request = names::expanded::<CreateScheduleRequest>(&client, &request.message()).await?;
+    let mut request: CreateScheduleRequest = request.message();
     let (scope, target) = (names::own_scope(&client).await?, request.target.clone().unwrap_or_default());
     let source = &names::arn(&scope, "scheduler", &format!("schedule-group/{}", request.group_name));
     let dead_letter_queue = target.dead_letter_config.as_ref().map_or("", |it| &it.arn);

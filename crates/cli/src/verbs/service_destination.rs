@@ -20,8 +20,8 @@ commands! {
     command: "service-destination",
     name: "Kind and name, as in `kafka/orders`; the kinds are kafka, nats, rabbitmq and grpc",
     required: {
-        /// Connection that holds the login and TLS settings; `connection list` shows its ARN
-        #[arg(long, value_name = "ARN")]
+        /// Connection that holds the login and TLS settings
+        #[arg(long, value_name = "CONNECTION|ARN")]
         connection_arn: String => connection_arn,
         /// A server; repeat the flag or separate several by commas
         #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', value_parser = trimmed)]
@@ -67,7 +67,7 @@ commands! {
     create: CreateServiceDestinationRequest {},
     list: ListServiceDestinationsRequest {
         /// List only destinations that use this connection
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "CONNECTION|ARN")]
         connection_arn: String => connection_arn,
     },
     describe,

@@ -12,15 +12,17 @@ use bascule_api::v1::{
     CallSettings, DeadLetterConfig, HttpParameters, InputTransformer, KinesisParameters, ListRuleNamesByTargetRequest,
     ListTargetsByRuleRequest, PutTargetsRequest, RemoveTargetsRequest, RetryPolicy, SqsParameters, Target,
 };
-use bascule_cli_io::client::all_pages;
+use bascule_cli_io::client::{ApiClient, all_pages};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::Inputs;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::{OutputBlock, target};
 
+use crate::verbs::names::{Resolver, accepted};
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::commands;
-use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs, names};
+use crate::verbs::target::prerequisites::Webhook;
+use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
 mod controls;
 mod prerequisites;
@@ -51,14 +53,21 @@ pub struct Put {
     /// Target id, unique within the rule; 1 to 64 characters from `.-_A-Za-z0-9`
     #[arg(long, required_unless_present = "file")]
     id: Option<String>,
-    /// The target: an ARN, a queue's name, `bus/NAME`, `destination/NAME` or `log-group/NAME`
-    #[arg(long, required_unless_present_any = ["file", "url"])]
+    /// The target: a queue, bus, destination or log group. A bare name means a queue if there is one; `KIND/NAME`,
+    /// such as `bus/orders` or `kafka/orders`, is exact
+    #[arg(long, value_name = "TARGET|ARN", required_unless_present_any = ["file", "url"])]
     arn: Option<String>,
-    /// Post events to this URL without a login; creates a connection and an API destination for the target
+    /// Post events to this URL; creates a connection and an API destination for the target
     #[arg(long, conflicts_with_all = ["arn", "file", "validate_only"])]
     url: Option<String>,
+    /// Sign the requests to `--url` with the secret (`whsec_…`) in this file, or `-` for stdin
+    ///
+    /// The signature follows Standard Webhooks. Give the flag twice to rotate from an old secret to a new one. Each
+    /// time you put a signed target again, give the flag again; it replaces the earlier secrets.
+    #[arg(long, value_name = "FILE", requires = "url", conflicts_with_all = ["arn", "file"])]
+    signing_secret_file: Vec<PathBuf>,
     /// Role to assume for deliveries
-    #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "ROLE|ARN", default_value = "", hide_default_value = true)]
     role_arn: String,
     /// Create a role that lets only this rule invoke only this target, and use it
     ///
@@ -73,7 +82,7 @@ pub struct Put {
     #[arg(long, value_name = "SECONDS")]
     max_event_age_seconds: Option<u32>,
     /// Queue for events that could not be delivered
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "QUEUE|ARN")]
     dead_letter_arn: Option<String>,
     /// Header of the HTTP request, `NAME=VALUE`; may be repeated
     #[arg(long = "header", value_name = "NAME=VALUE")]
@@ -161,8 +170,8 @@ pub struct Remove {
 /// The target to look for.
 #[derive(Debug, Args)]
 pub struct Rules {
-    /// ARN of the target
-    #[arg(long)]
+    /// The target, as in `target put`
+    #[arg(long, value_name = "TARGET|ARN")]
     arn: String,
     /// Name or ARN of the bus
     #[arg(long, default_value = "default")]
@@ -223,10 +232,28 @@ impl Put {
     }
 }
 
+/// A file may have names wherever the flags may.
+async fn resolve_names(targets: &mut [Target], client: &ApiClient) -> Result<(), Error> {
+    let mut resolver = Resolver::new(client);
+    for target in targets {
+        target.arn = resolver.resolve("Arn", &accepted::TARGET, &target.arn).await?;
+        target.role_arn = resolver.resolve("RoleArn", &accepted::ROLE, &target.role_arn).await?;
+        if let Some(queue) = &mut target.dead_letter_config {
+            queue.arn = resolver.resolve("DeadLetterConfig.Arn", &accepted::QUEUE, &queue.arn).await?;
+        }
+    }
+    Ok(())
+}
+
 async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let targets = put.targets(&mut ctx.inputs)?;
+    let mut targets = put.targets(&mut ctx.inputs)?;
+    let secrets = put.signing_secret_file.iter().map(|file| ctx.inputs.credential("--signing-secret-file", file));
+    let secrets = secrets.collect::<Result<Vec<_>, _>>()?;
     let ids: Vec<String> = targets.iter().map(|target| target.id.clone()).collect();
     let client = ctx.connector.connect().await?;
+    if put.file.is_some() {
+        Box::pin(resolve_names(&mut targets, &client)).await?;
+    }
     let request = PutTargetsRequest {
         rule: put.rule,
         event_bus_name: put.bus,
@@ -234,10 +261,9 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let request = names::expanded(&client, &request).await?;
-    let (response, created) = match (put.url, put.create_role) {
+    let (response, created) = match (put.url.map(|url| Webhook { url, secrets }), put.create_role) {
         (None, false) => (client.write(request).await?, Vec::new()),
-        (url, creates_role) => prerequisites::put(&client, request, url, creates_role).await?,
+        (webhook, creates_role) => Box::pin(prerequisites::put(&client, request, webhook, creates_role)).await?,
     };
     let mut view =
         target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
@@ -296,7 +322,6 @@ async fn rules(rules: Rules, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
         page_size: PAGE_MAX_COUNT,
         page_token: String::new(),
     };
-    let request = names::expanded(&client, &request).await?;
     let all = all_pages(|page_token| {
         let page = client.read(ListRuleNamesByTargetRequest { page_token, ..request.clone() });
         async move { page.await.map(|page| (page.rule_names, page.next_page_token)) }

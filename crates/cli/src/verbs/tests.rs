@@ -17,7 +17,7 @@ use bascule_cli_io::explain::explain;
 use bascule_cli_io::session::IdentitySource;
 
 use super::*;
-use crate::args::CliArgs;
+use crate::args::{self, CliArgs, Color};
 use crate::verbs::tests::cluster::MockCluster;
 
 mod client;
@@ -27,10 +27,15 @@ mod iam;
 mod session;
 pub mod snapshots;
 
+/// Parses a command line as the program does.
+pub fn parsed(line: &str) -> CliArgs {
+    let words = std::iter::once("bascule").chain(line.split(' '));
+    args::parse(words.map(Into::into).collect(), Color::Never).unwrap()
+}
+
 /// Runs a command line with the given stdin. Returns the output, the exit code and the requests sent.
 pub async fn run_line(line: &str, stdin: &str) -> (String, u8, Vec<String>) {
-    let words = std::iter::once("bascule").chain(line.split(' '));
-    let arguments = CliArgs::try_parse_from(words).unwrap();
+    let arguments = parsed(line);
     let format = arguments.output;
     let (ended, seen, written) = run_parsed(arguments, stdin, Arc::new(|_| None)).await;
     let (out, exit) = render_result(ended, format);
@@ -67,7 +72,7 @@ pub async fn run_on(
         let connector = ClientConnector::Open(Session::over(channel, entropy.clone()), source, entropy);
         let inputs = Inputs::new(Box::new(Cursor::new(stdin.as_bytes().to_vec())));
         let mut ctx = CliContext { variable, out, stderr, ..CliContext::for_test(connector, inputs, arguments.output) };
-        run(arguments.noun, &mut ctx).await
+        run_with_names(arguments.noun, arguments.names, &mut ctx).await
     };
     let ended = tokio::select! {
         ended = client => ended,
@@ -250,8 +255,8 @@ async fn message_and_operator_commands_send_the_expected_requests() {
             "the message is hidden for 7 s",
         ),
         (
-            "dead-letter list --bus b --rule-arn r",
-            &["event_bus_name: \"b\"", "rule_arn: \"r\"", "omit_event: true", "page_token: \"more\""],
+            "dead-letter list --bus b --rule-arn arn:r",
+            &["event_bus_name: \"b\"", "rule_arn: \"arn:r\"", "omit_event: true", "page_token: \"more\""],
             "SINCE  EVENT  TARGET  CODE  RETRIES  RULE  MESSAGE",
         ),
         (

@@ -14,8 +14,8 @@ use bascule_cli_io::output::record::Record;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::principal::{
-    Attachment, DeletePolicy, PutPolicy, Tag, Untag, boundary_arn, policy_arn, run_attach, run_delete_policy,
-    run_detach, run_put_policy, run_tag, run_untag,
+    Attachment, DeletePolicy, PutPolicy, Tag, Untag, run_attach, run_delete_policy, run_detach, run_put_policy,
+    run_tag, run_untag,
 };
 use crate::verbs::resource::{commands, report};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
@@ -46,10 +46,10 @@ commands! {
         #[arg(long)]
         description: Option<String>,
         /// Permissions boundary: a managed policy that sets the user's maximum permissions; an empty value removes it
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "POLICY|ARN")]
         boundary: Option<String>,
     } writing UpdateUserRequest {
-        user_name: name, description, permissions_boundary: boundary.as_deref().map(boundary_arn).transpose()?
+        user_name: name, description, permissions_boundary: boundary
     } => report("user", &name, "changed");
     /// Delete a user and end its sessions; its certificate identities stay reserved for the account
     Delete {
@@ -89,13 +89,13 @@ pub struct Create {
     #[arg(long = "identity", value_name = "ID")]
     identities: Vec<String>,
     /// Permissions boundary: a managed policy that sets the user's maximum permissions
-    #[arg(long, value_name = "ARN", default_value = "", hide_default_value = true)]
+    #[arg(long, value_name = "POLICY|ARN", default_value = "", hide_default_value = true)]
     boundary: String,
     /// Tag; may be repeated
     #[arg(long = "tag", value_name = "KEY=VALUE")]
     tags: Vec<String>,
-    /// Managed policy to attach: an ARN, or the name of a built-in policy such as `BasculePublisher`; may be repeated
-    #[arg(long = "attach", value_name = "ARN")]
+    /// Managed policy to attach, such as `BasculePublisher`; may be repeated
+    #[arg(long = "attach", value_name = "POLICY|ARN")]
     attach: Vec<String>,
     #[command(flatten)]
     writing: WriteArgs,
@@ -103,14 +103,13 @@ pub struct Create {
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let tags = parse_pairs("--tag", &create.tags)?;
-    let boundary = boundary_arn(&create.boundary)?;
-    let policies = create.attach.iter().map(|policy| policy_arn("--attach", policy)).collect::<Result<Vec<_>, _>>()?;
+    let policies = create.attach;
     let client = ctx.connector.connect().await?;
     let request = CreateUserRequest {
         user_name: create.name.clone(),
         path: create.path,
         description: create.description,
-        permissions_boundary: boundary,
+        permissions_boundary: create.boundary,
         tags,
         identities: create.identities,
         request_id: client.request_id(create.writing.request_id.as_ref())?,

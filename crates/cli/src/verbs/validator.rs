@@ -19,8 +19,9 @@ commands! {
     name: "Name, 1 to 64 characters from `.-_A-Za-z0-9`",
     required: {},
     optional: {
-        /// Schema that events must fit; without one, every event that the validator applies to is invalid
-        #[arg(long, value_name = "ARN")]
+        /// Schema that events must fit, as `NAME` or `REGISTRY/NAME`; without one, every event that the validator
+        /// applies to is invalid
+        #[arg(long, value_name = "SCHEMA|ARN")]
         schema_arn: String => schema_arn,
         /// Version of the schema; 0 follows the newest. Required for another account's schema
         #[arg(long, value_name = "NUMBER")]
@@ -51,7 +52,7 @@ commands! {
         #[arg(long)]
         bus: String => event_bus_arn,
         /// List only the validators that use this schema
-        #[arg(long, value_name = "ARN")]
+        #[arg(long, value_name = "SCHEMA|ARN")]
         schema_arn: String => schema_arn,
     },
     describe,

@@ -26,7 +26,7 @@ pub struct PolicyFile {
     /// The document: JSON, a file, or `-` for stdin
     file: PathBuf,
     /// Have the cluster analyze it as the policy of this resource, role or managed policy
-    #[arg(long = "for", value_name = "ARN", conflicts_with_all = ["kind", "account", "organization", "since"])]
+    #[arg(long = "for", value_name = "RESOURCE|ARN", conflicts_with_all = ["kind", "account", "organization", "since"])]
     subject: Option<String>,
     /// Kind of policy
     #[arg(long, value_name = "KIND", default_value = "identity")]
@@ -97,7 +97,7 @@ fn parse(flag: &'static str, path: &Path, kind: DocumentKind, text: &str) -> Res
 impl PolicyFile {
     async fn ask_cluster(self, request: CheckPolicyRequest, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         let client = ctx.connector.connect().await?;
-        let request = CheckPolicyRequest { subject_arn: super::full_arn(&client, self.subject).await?, ..request };
+        let request = CheckPolicyRequest { subject_arn: self.subject.unwrap_or_default(), ..request };
         Ok(self.report.outcome(client.read(request).await?.findings))
     }
 

@@ -54,7 +54,7 @@ pub struct FilterArgs {
     #[arg(long)]
     refused: bool,
     /// Read this account's records [default: your own]
-    #[arg(long, value_name = "ID", value_parser = NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "ACCOUNT|ID", value_parser = NonEmptyStringValueParser::new())]
     account: Option<String>,
     /// Read the records of all accounts; only for the management account
     #[arg(long, conflicts_with = "account")]

@@ -13,8 +13,8 @@ commands! {
         /// Id of the statement, 1 to 64 characters from `A-Za-z0-9_-`
         #[arg(long, value_name = "ID")]
         statement_id: String,
-        /// 12-digit account id, `REGION:ACCOUNT` for one in a linked region, or `*` for all accounts of this region (consider restricting this with `--organization`)
-        #[arg(long, value_name = "ACCOUNT")]
+        /// An account, `REGION:ACCOUNT` for one in a linked region, or `*` for all accounts of this region (consider restricting this with `--organization`)
+        #[arg(long, value_name = "ACCOUNT|ID")]
         principal: String,
         /// Action that is allowed
         #[arg(long, default_value = "events:PutEvents")]

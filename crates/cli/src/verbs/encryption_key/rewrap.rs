@@ -17,7 +17,7 @@ pub struct Rewrap {
     /// Name or ARN of the key to give up
     name: String,
     /// Name, ARN or alias of the key that the resources have now
-    #[arg(long, value_name = "KEY")]
+    #[arg(long, value_name = "KEY|ALIAS|ARN")]
     to: String,
     /// Also move the data of resources that were deleted or have no key now
     #[arg(long)]

@@ -11,8 +11,8 @@ commands! {
     command: "log-delivery destination",
     name: "Name, 1 to 64 characters from `.-_A-Za-z0-9`",
     required: {
-        /// ARN of the log group
-        #[arg(long, value_name = "ARN")]
+        /// The log group
+        #[arg(long, value_name = "LOG_GROUP|ARN")]
         log_group: String => log_group_arn,
     },
     optional: {},

@@ -23,14 +23,16 @@ commands! {
     Update(it: Update) => update(it, ctx).await;
     /// Show a control policy and its document
     Show {
-        /// ARN
+        /// The control policy
+        #[arg(value_name = "CONTROL_POLICY|ARN")]
         arn: String,
     } reading DescribeControlPolicyRequest { policy_arn: arn }.policy => policy::one_control;
     /// List control policies, built-in ones first
     List(it: List) => list(it, ctx).await;
     /// Delete a control policy that is not attached
     Delete {
-        /// ARN
+        /// The control policy
+        #[arg(value_name = "CONTROL_POLICY|ARN")]
         arn: String,
     } writing DeleteControlPolicyRequest { policy_arn: arn } => report("control policy", &arn, "deleted");
 }
@@ -74,7 +76,8 @@ pub struct Create {
 /// The control policy to update and its new document.
 #[derive(Debug, Args)]
 pub struct Update {
-    /// ARN
+    /// The control policy
+    #[arg(value_name = "CONTROL_POLICY|ARN")]
     arn: String,
     /// The policy, at most 5,120 characters: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]

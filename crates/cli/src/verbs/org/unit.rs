@@ -21,12 +21,13 @@ commands! {
     /// List units
     List {
         /// List only the direct children of this root or unit
-        #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
+        #[arg(long, value_name = "UNIT|ID", default_value = "", hide_default_value = true)]
         parent: String,
     } reading ListOrganizationalUnitsRequest { parent_id: parent } all organizational_units => organization::units;
     /// Rename a unit
     Rename {
-        /// Id of the unit
+        /// The unit
+        #[arg(value_name = "UNIT|ID")]
         id: String,
         /// New name, 1 to 128 characters
         name: String,
@@ -34,7 +35,8 @@ commands! {
     => report("unit", &id, &format!("renamed to `{name}`"));
     /// Delete an empty unit
     Delete {
-        /// Id of the unit
+        /// The unit
+        #[arg(value_name = "UNIT|ID")]
         id: String,
     } writing DeleteOrganizationalUnitRequest { organizational_unit_id: id } => report("unit", &id, "deleted");
 }
@@ -44,8 +46,8 @@ commands! {
 pub struct Create {
     /// Name, 1 to 128 characters; must be unique among units with the same parent
     name: String,
-    /// Id of the root or of a unit
-    #[arg(long, value_name = "ID")]
+    /// The parent unit, or the id of the root
+    #[arg(long, value_name = "UNIT|ID")]
     parent: String,
     #[command(flatten)]
     writing: WriteArgs,

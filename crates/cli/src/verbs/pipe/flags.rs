@@ -34,7 +34,7 @@ const INVOCATIONS: [(&str, PipeInvocationType); 3] = [
 pub struct Source {
     /// What it reads: a queue's name or ARN, `postgres://HOST:PORT/DATABASE`, `kafka://HOST:PORT`, `amqp://HOST:PORT` or
     /// `nats://HOST:PORT`
-    #[arg(long)]
+    #[arg(long, value_name = "QUEUE|ARN|URL")]
     source: String,
     /// Another server of the source; repeat the flag or separate several by commas. Sets `AdditionalAddresses`
     #[arg(long = "additional-address", value_name = "HOST:PORT", value_delimiter = ',', value_parser = trimmed)]
@@ -135,11 +135,12 @@ pub(super) const SETTINGS: [&str; 35] = [
 /// The settings of a pipe that can be changed.
 #[derive(Debug, Args)]
 pub struct Settings {
-    /// Where the records go: an ARN, a queue's name, `bus/NAME`, `destination/NAME` or `log-group/NAME`
-    #[arg(long, value_name = "ARN")]
+    /// Where the records go: a queue, bus, destination or log group. A bare name means a queue if there is one;
+    /// `KIND/NAME`, such as `bus/orders` or `kafka/orders`, is exact
+    #[arg(long, value_name = "TARGET|ARN")]
     target: Option<String>,
     /// Role as which the pipe reads and sends; it must trust pipes.amazonaws.com
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "ROLE|ARN")]
     role_arn: Option<String>,
     /// Create a role that lets only this pipe read its source and call its targets, and use it
     ///
@@ -160,7 +161,7 @@ pub struct Settings {
     #[arg(long)]
     description: Option<String>,
     /// Connection that holds the login and the TLS settings; required
-    #[arg(long, value_name = "ARN", help_heading = SERVER)]
+    #[arg(long, value_name = "CONNECTION|ARN", help_heading = SERVER)]
     connection_arn: Option<String>,
     /// Connect without TLS; works only for addresses in `delivery.allow_private`
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
@@ -191,13 +192,13 @@ pub struct Settings {
     #[arg(long, value_name = "SECONDS", help_heading = BATCHES)]
     timeout_seconds: Option<u32>,
     /// Queue for the records whose retries have ended; without it, they are retried forever. Not for a queue as source
-    #[arg(long, visible_alias = "dead-letter-arn", value_name = "ARN", help_heading = BATCHES)]
+    #[arg(long, visible_alias = "dead-letter-arn", value_name = "QUEUE|ARN", help_heading = BATCHES)]
     dead_letter_queue_arn: Option<String>,
     /// Retries before a record goes to the dead-letter queue, 0 to 10,000; here 0 means none [default: 185]
     #[arg(long, visible_alias = "max-retry-attempts", value_name = "COUNT", help_heading = BATCHES)]
     maximum_retry_attempts: Option<u32>,
-    /// What to call first; its answer replaces the records: `destination/NAME`, or the ARN of that or of a function
-    #[arg(long, value_name = "ARN", help_heading = ENRICHMENT)]
+    /// What to call first; its answer replaces the records: an API destination, or the ARN of a function
+    #[arg(long, value_name = "DESTINATION|ARN", help_heading = ENRICHMENT)]
     enrichment: Option<String>,
     /// What it gets for each record: text, `@FILE`, or `-` for stdin [default: the record]
     #[arg(long, value_name = "TEMPLATE", help_heading = ENRICHMENT)]

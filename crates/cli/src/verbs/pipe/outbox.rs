@@ -40,7 +40,7 @@ pub struct Outbox {
     #[arg(long, value_name = "FILE", conflicts_with_all = ["connection", "plaintext"])]
     ca_file: Option<PathBuf>,
     /// Log in with this existing connection instead of creating one
-    #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "CONNECTION|ARN", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     connection: Option<String>,
     /// Connect without TLS; works only for addresses in `delivery.allow_private`
     #[arg(long)]
@@ -52,7 +52,7 @@ pub struct Outbox {
     #[arg(long)]
     bus: Option<String>,
     /// Use this role instead of creating one
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "ROLE|ARN")]
     role_arn: Option<String>,
     /// Create the pipe stopped; `bascule pipe start` starts it
     #[arg(long)]

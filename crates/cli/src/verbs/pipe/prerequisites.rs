@@ -164,7 +164,6 @@ impl<'a> Prerequisites<'a> {
 
     /// Returns the ARN of the role that allows exactly what a pipe with these settings does.
     async fn least_role(&mut self, pipe: &CreatePipeRequest) -> Result<String, Error> {
-        let pipe = names::expanded(self.client, pipe).await?;
         let purpose = Purpose {
             service: "pipes",
             source: &names::arn(&self.scope, "pipes", &format!("pipe/{}", self.pipe)),
@@ -199,11 +198,10 @@ impl<'a> Prerequisites<'a> {
     pub(super) async fn update_pipe(
         &mut self,
         old: &CreatePipeRequest,
-        change: UpdatePipeRequest,
+        mut change: UpdatePipeRequest,
         writing: &WriteArgs,
         ctx: &CliContext,
     ) -> Result<CliOutcome, Error> {
-        let mut change = names::expanded(self.client, &change).await?;
         let mut fields = Fields::of(old);
         fields.take(&Fields::of(&change));
         let mut new: CreatePipeRequest = fields.message();

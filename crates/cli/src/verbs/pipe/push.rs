@@ -14,7 +14,7 @@ use bascule_plan::catalog::pipes::shortened;
 
 use crate::verbs::connection::authorization::Authorization;
 use crate::verbs::pipe::prerequisites::{Prerequisites, WRITING};
-use crate::verbs::{CliContext, CliOutcome, names};
+use crate::verbs::{CliContext, CliOutcome};
 
 /// One node runs a pipe, so the usual limit of a destination would hold it to 300 messages a second.
 const RATE_DEFAULT_PER_SECOND: u32 = 100_000;
@@ -24,6 +24,7 @@ const MESSAGE_BODY: &str = "<$.body>";
 #[derive(Debug, Args)]
 pub struct Push {
     /// Name or ARN of the queue
+    #[arg(value_name = "QUEUE|ARN")]
     queue: String,
     /// Where to post the messages
     #[arg(long)]
@@ -32,7 +33,7 @@ pub struct Push {
     #[arg(long)]
     name: Option<String>,
     /// Use this role instead of creating one
-    #[arg(long, value_name = "ARN")]
+    #[arg(long, value_name = "ROLE|ARN")]
     role_arn: Option<String>,
     /// Requests that are open at the same time, 1 to 128 [default: 32]
     #[arg(long, value_name = "COUNT")]
@@ -75,7 +76,6 @@ impl Push {
             timeout_seconds: self.timeout_seconds.unwrap_or_default(),
             ..Default::default()
         };
-        let pipe = names::expanded(made.client, &pipe).await?;
         let old = made.existing_pipe().await?;
         if old.as_ref().is_some_and(|old| old.source != pipe.source || old.target != pipe.target) {
             return Err(made.refusal(format!("the pipe `{name}` has another source or target. Give another `--name`")));

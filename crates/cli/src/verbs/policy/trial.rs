@@ -14,7 +14,6 @@ use bascule_cli_io::output::record::{Record, RecordValue};
 use bascule_cli_io::output::{CommandOutput, OutputBlock};
 use bascule_model::time::Millis;
 
-use crate::verbs::analyze::full_arn;
 use crate::verbs::{CliContext, CliOutcome};
 
 const PAGE_MAX_RECORDS: u64 = 1_000;
@@ -29,8 +28,8 @@ pub const AFTER_HELP: &str = "Exit codes: 0 no decision would change; 1 one woul
 pub struct Trial {
     /// The document: JSON, a file, or `-` for stdin
     file: PathBuf,
-    /// Whose policy it replaces: the ARN of a bus, queue, archive or key, `user/NAME`, `role/NAME` or `policy/NAME`
-    #[arg(long = "for", value_name = "ARN")]
+    /// Whose policy it replaces: a bus, queue, archive, key, user, role or policy, as `NAME` or `KIND/NAME`
+    #[arg(long = "for", value_name = "RESOURCE|ARN")]
     subject: String,
     /// The inline policy of the user or role to replace or add [default for a role: its trust policy]
     #[arg(long, value_name = "NAME")]
@@ -63,7 +62,7 @@ pub(super) async fn run(args: Trial, ctx: &mut CliContext) -> Result<CliOutcome,
     let client = ctx.connector.connect().await?;
     let mut request = TryPolicyRequest {
         document,
-        subject_arn: full_arn(&client, Some(args.subject)).await?,
+        subject_arn: args.subject,
         policy_name: args.name.unwrap_or_default(),
         start_time: args.from.map(timestamp),
         end_time: args.to.map(timestamp),

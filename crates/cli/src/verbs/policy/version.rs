@@ -9,7 +9,6 @@ use bascule_cli_io::client::send_change;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 
-use crate::verbs::principal::policy_arn;
 use crate::verbs::resource::{commands, report};
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, written_resource};
 
@@ -19,26 +18,29 @@ commands! {
     Create(it: Create) => create(it, ctx).await;
     /// Delete a version other than the default
     Delete {
-        /// ARN of the policy
+        /// The policy
+        #[arg(value_name = "POLICY|ARN")]
         arn: String,
         /// Version id, such as `v2`
         version: String,
-    } writing DeletePolicyVersionRequest { policy_arn: policy_arn("ARN", &arn)?, version_id: version }
-    => report(&format!("version `{version}` of policy"), &policy_arn("ARN", &arn)?, "deleted");
+    } writing DeletePolicyVersionRequest { policy_arn: arn, version_id: version }
+    => report(&format!("version `{version}` of policy"), &arn, "deleted");
     /// Set a policy's default version. This version applies wherever the policy is attached
     SetDefault {
-        /// ARN of the policy
+        /// The policy
+        #[arg(value_name = "POLICY|ARN")]
         arn: String,
         /// Version id, such as `v2`
         version: String,
-    } writing SetDefaultPolicyVersionRequest { policy_arn: policy_arn("ARN", &arn)?, version_id: version }
-    => report(&format!("version `{version}` of policy"), &policy_arn("ARN", &arn)?, "set as default");
+    } writing SetDefaultPolicyVersionRequest { policy_arn: arn, version_id: version }
+    => report(&format!("version `{version}` of policy"), &arn, "set as default");
 }
 
 /// The version to add.
 #[derive(Debug, Args)]
 pub struct Create {
-    /// ARN of the policy
+    /// The policy
+    #[arg(value_name = "POLICY|ARN")]
     arn: String,
     /// An identity policy: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "FILE")]
@@ -51,7 +53,7 @@ pub struct Create {
 }
 
 async fn create(create: Create, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let arn = policy_arn("ARN", &create.arn)?;
+    let arn = create.arn;
     let document = ctx.inputs.policy("--document", &create.document)?;
     let client = ctx.connector.connect().await?;
     let response = send_change!(

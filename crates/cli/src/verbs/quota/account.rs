@@ -28,7 +28,8 @@ const ARCHIVE_COLUMNS: [Column; 3] = [("ACCOUNT", "Account"), ("ARCHIVE", "Archi
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("change").required(true).multiple(true).args(["stored_bytes", "events_per_second"]))]
 pub struct Set {
-    /// ID of the account
+    /// The account
+    #[arg(value_name = "ACCOUNT|ID")]
     account: String,
     /// Maximum size of its events, messages, archives and logs, such as `50GiB`, or 0 for unlimited
     #[arg(long, value_name = "SIZE", value_parser = queue::bytes)]

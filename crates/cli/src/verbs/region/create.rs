@@ -20,7 +20,7 @@ pub struct Create {
     #[arg(long, required = true, value_name = "HOST:PORT", value_delimiter = ',', value_parser = trimmed)]
     endpoint: Vec<String>,
     /// An account of this region that may forward, or `*` for all; repeatable [default: the management account]
-    #[arg(long, value_name = "ID", value_delimiter = ',', value_parser = trimmed)]
+    #[arg(long, value_name = "ACCOUNT|ID", value_delimiter = ',', value_parser = trimmed)]
     account: Vec<String>,
     /// A bus of this region whose rules may forward; repeatable [default: all]
     #[arg(long, value_name = "NAME|ARN", value_delimiter = ',', value_parser = trimmed)]

@@ -9,6 +9,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::time;
 use bascule_model::time::Millis;
 
+use crate::verbs::names::rule_arn;
 use crate::verbs::replay::wait::{Change, Goal};
 use crate::verbs::{CliContext, CliOutcome, required_field};
 
@@ -64,14 +65,6 @@ async fn source_arns(it: &Start, client: &ApiClient) -> Result<(String, String),
     let request = DescribeEventBusRequest { name: it.dead_letters.clone().unwrap_or_default(), ..Default::default() };
     let found = client.read(request).await?.event_bus;
     required_field(found, "DescribeEventBus", "event_bus").map(|bus| (bus.arn.clone(), bus.arn))
-}
-
-fn rule_arn(bus_arn: &str, rule: &str) -> String {
-    match bus_arn.split_once(":event-bus/").filter(|_| !rule.starts_with("arn:")) {
-        Some((scope, "default")) => format!("{scope}:rule/{rule}"),
-        Some((scope, bus)) => format!("{scope}:rule/{bus}/{rule}"),
-        None => rule.to_owned(),
-    }
 }
 
 pub(super) async fn run(it: Start, client: &ApiClient, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

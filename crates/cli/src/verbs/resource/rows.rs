@@ -7,7 +7,7 @@ use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, warning};
 
-use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message, names};
+use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
 /// Declares `Verb` and `run` from one row for each command. The first word names the `CliContext` in the rows.
 ///
@@ -124,12 +124,11 @@ impl Report {
     pub async fn send(
         self,
         operation: Operation,
-        mut request: Fields,
+        request: Fields,
         writing: &WriteArgs,
         ctx: &CliContext,
     ) -> Result<CliOutcome, Error> {
         let client = ctx.connector.connect().await?;
-        names::expand(&client, &mut request).await?;
         let response = operation.write(&client, &request, writing).await?;
         let first = operation.result();
         let json = match response.is_single_message(first.field) {

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use bascule_api::iam::v1::AssumeRoleRequest;
-use bascule_cli_io::client::account::arn_in_own_account;
+use bascule_cli_io::client::account::assume_role;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::time;
 use bascule_cli_io::output::{CommandOutput, session};
@@ -24,7 +24,7 @@ pub const AFTER_HELP: &str = "Run `eval \"$(bascule role assume ROLE --export)\"
 /// The session to start.
 #[derive(Debug, Args)]
 pub struct Assume {
-    /// ARN of the role, including its path, or the name of a role in your own account
+    /// Name or ARN of the role
     role: String,
     /// Session name, shown in logs; 2 to 64 characters from `A-Za-z0-9_+=,.@-`
     #[arg(long, value_name = "NAME", default_value = "bascule-cli")]
@@ -65,25 +65,17 @@ pub async fn assume(it: Assume, ctx: &mut CliContext) -> Result<CliOutcome, Erro
     let tags = parse_pairs("--tag", &it.tags)?;
     let policy = it.policy.as_deref().map(|path| ctx.inputs.policy("--policy", path)).transpose()?;
     let client = ctx.connector.connect().await?;
-    let role_arn = match it.role.starts_with("arn:") {
-        true => it.role.clone(),
-        // Also accept `role/NAME`, like `bascule authz`.
-        false => {
-            arn_in_own_account(&client, &format!("role/{}", it.role.strip_prefix("role/").unwrap_or(&it.role))).await?
-        }
-    };
-    let same = rebuild_command(&it, &role_arn);
     let request = AssumeRoleRequest {
-        role_arn,
-        role_session_name: it.session,
+        role_arn: it.role.clone(),
+        role_session_name: it.session.clone(),
         duration_seconds: it.duration.unwrap_or_default(),
         policy: policy.unwrap_or_default(),
-        external_id: it.external_id,
-        source_identity: it.source_identity,
+        external_id: it.external_id.clone(),
+        source_identity: it.source_identity.clone(),
         tags,
     };
-    // Retrying is safe: a token from a lost response is never used.
-    let mut response = client.read(request).await?;
+    let (role_arn, mut response) = Box::pin(assume_role(&client, request)).await?;
+    let same = rebuild_command(&it, &role_arn);
     if response.session_token.is_empty() {
         return Err(Error::MissingResponseField { operation: "AssumeRole", field: "session_token" });
     }

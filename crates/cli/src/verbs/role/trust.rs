@@ -28,12 +28,12 @@ pub struct TrustArgs {
     /// automatically: if you pass neither option, the policy does not exclude rules of other accounts.
     #[arg(long)]
     for_rules: bool,
-    /// ARN of the rule that may assume the role, with `*` and `?` as wildcards; also sets the source account
-    #[arg(long, value_name = "ARN", requires = "for_rules", conflicts_with = "trust")]
+    /// The rule that may assume the role, as `BUS/RULE` unless it is on the default bus, with `*` and `?` as wildcards;
+    /// also sets the source account
+    #[arg(long, value_name = "RULE|ARN", requires = "for_rules", conflicts_with = "trust")]
     rule: Option<String>,
-    /// 12-digit id of the account whose rules may assume the role [default: the account in --rule, otherwise
-    /// unrestricted]
-    #[arg(long, value_name = "ID", requires = "for_rules", conflicts_with = "trust")]
+    /// The account whose rules may assume the role [default: the account in --rule, otherwise unrestricted]
+    #[arg(long, value_name = "ACCOUNT|ID", requires = "for_rules", conflicts_with = "trust")]
     source_account: Option<String>,
 }
 

@@ -9,8 +9,8 @@ use bascule_api::v1::connection_authorization::Method;
 use bascule_api::v1::{
     AuthorizationType, ConnectionAuthorization, CreateApiDestinationRequest, CreateConnectionRequest,
     DeleteApiDestinationRequest, DeleteConnectionRequest, DescribeApiDestinationRequest, DescribeConnectionRequest,
-    DescribeRuleRequest, HttpMethod, NoAuthorization, PutTargetsRequest, PutTargetsResponse,
-    UpdateApiDestinationRequest,
+    DescribeRuleRequest, HttpMethod, NoAuthorization, PutTargetsRequest, PutTargetsResponse, Secret, SigningSecrets,
+    UpdateApiDestinationRequest, UpdateConnectionRequest,
 };
 use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
@@ -19,6 +19,22 @@ use bascule_model::id;
 
 use crate::verbs::role::least::{LeastRole, Purpose};
 use crate::verbs::{names, required_field};
+
+/// The URL of a target, and the secrets with which its requests are signed, if any.
+pub(super) struct Webhook {
+    pub url: String,
+    pub secrets: Vec<Secret>,
+}
+
+impl Webhook {
+    fn authorization(&self) -> Option<ConnectionAuthorization> {
+        let method = match self.secrets.is_empty() {
+            true => Method::None(NoAuthorization {}),
+            false => Method::Signing(SigningSecrets { secrets: self.secrets.clone() }),
+        };
+        Some(ConnectionAuthorization { method: Some(method), ..Default::default() })
+    }
+}
 
 /// What the command has created so far. The connection and the destination have the same name.
 #[derive(Default)]
@@ -36,11 +52,11 @@ struct Created {
 pub(super) async fn put(
     client: &ApiClient,
     request: PutTargetsRequest,
-    url: Option<String>,
+    webhook: Option<Webhook>,
     creates_role: bool,
 ) -> Result<(PutTargetsResponse, Vec<String>), Error> {
     let mut created = Created::default();
-    let result = created.put(client, request, url.as_deref(), creates_role).await;
+    let result = created.put(client, request, webhook.as_ref(), creates_role).await;
     match result {
         Ok(response) if response.failed_entries.is_empty() => Ok((response, created.lines())),
         // The target may exist after all.
@@ -67,17 +83,17 @@ impl Created {
         &mut self,
         client: &ApiClient,
         mut request: PutTargetsRequest,
-        url: Option<&str>,
+        webhook: Option<&Webhook>,
         creates_role: bool,
     ) -> Result<PutTargetsResponse, Error> {
         let (name, event_bus_name) = (request.rule.clone(), request.event_bus_name.clone());
         let rule = client.read(DescribeRuleRequest { name, event_bus_name, ..Default::default() }).await?.rule;
         let (rule, scope) = (required_field(rule, "DescribeRule", "rule")?, names::own_scope(client).await?);
         for target in &mut request.targets {
-            if let Some(url) = url {
+            if let Some(webhook) = webhook {
                 let hash = u128::from_be_bytes(id::hash("url target", &[rule.arn.as_bytes(), target.id.as_bytes()]));
                 self.name = format!("{:.27}-{:.27}-{:08x}", rule.name, target.id, hash >> 96);
-                self.create_destination(client, &scope, url).await?;
+                self.create_destination(client, &scope, webhook).await?;
                 target.arn = names::arn(&scope, "events", &format!("api-destination/{}", self.name));
             }
             if creates_role {
@@ -87,29 +103,50 @@ impl Created {
                 target.role_arn.clone_from(&self.role.insert(purpose.create(client, &scope).await?).arn);
             }
         }
-        if let Some(url) = url.filter(|_| !self.has_destination) {
+        if let Some(webhook) = webhook.filter(|_| !self.has_destination || !self.has_connection) {
             // No event may reach the old URL through this target, and a refused target must leave that URL in place.
             let trial = PutTargetsRequest { validate_only: true, ..request.clone() };
             let trial = client.write(trial).await?;
             if !trial.failed_entries.is_empty() {
                 return Ok(trial);
             }
-            let describe = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
-            let old_url = client.read(describe).await?.api_destination.map(|it| it.invocation_endpoint);
-            self.set_url(client, url).await?;
-            self.old_url = old_url;
+            self.update(client, webhook).await?;
         }
         self.is_complete = true;
         client.write(request).await
     }
 
-    async fn create_destination(&mut self, client: &ApiClient, scope: &Scope, url: &str) -> Result<(), Error> {
+    /// Changes what an earlier put has created.
+    async fn update(&mut self, client: &ApiClient, webhook: &Webhook) -> Result<(), Error> {
+        let replaces_secrets = !self.has_connection && !webhook.secrets.is_empty();
+        if replaces_secrets {
+            self.set_secrets(client, webhook, true).await?;
+        }
+        if !self.has_destination {
+            let describe = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
+            let old_url = client.read(describe).await?.api_destination.map(|it| it.invocation_endpoint);
+            self.set_url(client, &webhook.url).await?;
+            self.old_url = old_url;
+        }
+        // This comes last because it cannot be undone: nobody can read the earlier secrets.
+        if replaces_secrets {
+            self.set_secrets(client, webhook, false).await?;
+        }
+        Ok(())
+    }
+
+    async fn set_secrets(&self, client: &ApiClient, webhook: &Webhook, validate_only: bool) -> Result<(), Error> {
+        let (name, authorization, request_id) = (self.name.clone(), webhook.authorization(), client.request_id(None)?);
+        let update = UpdateConnectionRequest { name, authorization, request_id, validate_only, ..Default::default() };
+        client.write(update).await.map(drop)
+    }
+
+    async fn create_destination(&mut self, client: &ApiClient, scope: &Scope, webhook: &Webhook) -> Result<(), Error> {
         let description = "Created by `bascule target put --url`".to_owned();
-        let method = Some(Method::None(NoAuthorization {}));
         let connection = CreateConnectionRequest {
             name: self.name.clone(),
             description: description.clone(),
-            authorization: Some(ConnectionAuthorization { method, ..Default::default() }),
+            authorization: webhook.authorization(),
             request_id: client.request_id(None)?,
             ..Default::default()
         };
@@ -118,7 +155,7 @@ impl Created {
             name: self.name.clone(),
             description,
             connection_arn: names::arn(scope, "events", &format!("connection/{}", self.name)),
-            invocation_endpoint: url.to_owned(),
+            invocation_endpoint: webhook.url.clone(),
             http_method: HttpMethod::Post.into(),
             request_id: client.request_id(None)?,
             ..Default::default()
@@ -127,9 +164,18 @@ impl Created {
         if !self.has_connection {
             let request = DescribeConnectionRequest { name: self.name.clone(), ..Default::default() };
             let login = client.read(request).await?.connection.and_then(|it| it.authorization).unwrap_or_default();
-            self.require(
-                login.authorization_type() == AuthorizationType::None && login.invocation_parameters.is_empty(),
-            )?;
+            let (kind, signs) = (login.authorization_type(), !webhook.secrets.is_empty());
+            if kind == AuthorizationType::SigningSecret && !signs {
+                let problem = format!(
+                    "the target's requests are signed. Give `--signing-secret-file` again, or stop signing them with \
+                     `bascule connection update {} --no-login`",
+                    self.name
+                );
+                return Err(Error::Argument { flag: "--url", problem });
+            }
+            let is_own_login = matches!(kind, AuthorizationType::None | AuthorizationType::SigningSecret);
+            // New secrets would also replace TLS settings that someone has added.
+            self.require(is_own_login && login.invocation_parameters.is_empty() && !(signs && login.tls.is_some()))?;
         }
         self.has_destination = is_new(client.write(destination).await)?;
         if !self.has_destination {

@@ -156,14 +156,14 @@ async fn policy_and_unit_commands_send_the_expected_requests() {
             "ID   NAME      PARENT  UNITS  ACCOUNTS",
         ),
         (
-            "org unit rename ou-1 prod",
-            &["UpdateOrganizationalUnit", "organizational_unit_id: \"ou-1\"", "name: \"prod\""],
-            "unit `ou-1` renamed to `prod`",
+            "org unit rename ou-root-00000001 prod",
+            &["UpdateOrganizationalUnit", "organizational_unit_id: \"ou-root-00000001\"", "name: \"prod\""],
+            "unit `ou-root-00000001` renamed to `prod`",
         ),
         (
-            "org unit delete ou-1",
-            &["DeleteOrganizationalUnit", "organizational_unit_id: \"ou-1\""],
-            "unit `ou-1` deleted",
+            "org unit delete ou-root-00000001",
+            &["DeleteOrganizationalUnit", "organizational_unit_id: \"ou-root-00000001\""],
+            "unit `ou-root-00000001` deleted",
         ),
         ("org policy show arn:c", &["DescribeControlPolicy", "policy_arn: \"arn:c\""], "Name:             limits"),
         (
@@ -194,19 +194,24 @@ async fn policy_and_unit_commands_send_the_expected_requests() {
 async fn account_and_resource_policy_commands_send_the_expected_requests() {
     check(&[
         (
-            "account create 000000000002 --name shop --parent ou-1 --role-name Admin",
-            &["account_id: \"000000000002\"", "role_name: \"Admin\"", "account_name: \"shop\"", "parent_id: \"ou-1\""],
+            "account create 000000000002 --name shop --parent ou-root-00000001 --role-name Admin",
+            &[
+                "account_id: \"000000000002\"",
+                "role_name: \"Admin\"",
+                "account_name: \"shop\"",
+                "parent_id: \"ou-root-00000001\"",
+            ],
             "account `000000000002` created",
         ),
         (
-            "account list --parent ou-1",
-            &["ListAccounts", "parent_id: \"ou-1\"", "page_token: \"more\""],
+            "account list --parent ou-root-00000001",
+            &["ListAccounts", "parent_id: \"ou-root-00000001\"", "page_token: \"more\""],
             "ID   NAME  STATE   PARENT  USERS  ROLES",
         ),
         (
-            "account move 000000000002 --parent ou-1",
-            &["MoveAccount", "parent_id: \"ou-1\""],
-            "account `000000000002` moved to `ou-1`",
+            "account move 000000000002 --parent ou-root-00000001",
+            &["MoveAccount", "parent_id: \"ou-root-00000001\""],
+            "account `000000000002` moved to `ou-root-00000001`",
         ),
         (
             "account close 000000000002 --validate-only",
@@ -299,7 +304,8 @@ async fn both_types_of_control_policies_are_listed_unless_one_is_named() {
 async fn failed_attachment_after_creation_is_reported() {
     let line = "user create u --attach BasculePublisher --attach BasculeAdministrator --attach BasculeConsumer -o json";
     let (out, exit, seen) = run_line(line, "").await;
-    assert_eq!((exit, seen.len()), (3, 3), "what comes after a refusal is not tried: {seen:?}");
+    let changes = |seen: &[String]| seen.iter().filter(|it| !it.starts_with("List")).count();
+    assert_eq!((exit, changes(&seen)), (3, 3), "what comes after a refusal is not tried: {seen:?}");
     // The output lists the policies attached so far, and the index of the last change.
     assert!(
         out.contains("\"arn:aws:iam::aws:policy/BasculePublisher\"") && out.contains("\"ControlIndex\": 8"),
@@ -310,7 +316,7 @@ async fn failed_attachment_after_creation_is_reported() {
     assert!(out.contains(hint) && out.contains("\"ACCESS_DENIED\""), "{out}");
     // An invalid policy name is rejected before anything is created.
     let (out, exit, seen) = run_line("user create u --attach Administrator", "").await;
-    assert_eq!((exit, seen.len()), (2, 0), "{out}");
+    assert_eq!((exit, changes(&seen)), (2, 0), "{out}");
 }
 
 #[tokio::test]

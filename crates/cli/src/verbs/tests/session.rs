@@ -13,7 +13,7 @@ const ROLE: &str = "arn:aws:iam::000000000001:role/team/deploy";
 
 /// Runs a line in an environment with this token.
 async fn run_as(line: &str, token: &'static str) -> (String, u8, Vec<String>) {
-    let arguments = CliArgs::try_parse_from(std::iter::once("bascule").chain(line.split(' '))).unwrap();
+    let arguments = parsed(line);
     let format = arguments.output;
     let variable = move |name: &str| (name == bascule_cli_io::session::VARIABLE).then(|| OsString::from(token));
     let (ended, seen, written) = run_parsed(arguments, "", Arc::new(variable)).await;
@@ -214,7 +214,7 @@ async fn decisions_have_exit_codes() {
         (
             "authz explain shop events:PutEvents",
             2,
-            "error: `PRINCIPAL`: `shop` is neither an ARN nor of the form `user/NAME` or `role/NAME` (ARGUMENT_INVALID)",
+            "error: `USER|ROLE|ARN`: no user or role is named `shop` (ARGUMENT_INVALID)",
         ),
         (
             "authz simulate user/u --action a:b --key a",

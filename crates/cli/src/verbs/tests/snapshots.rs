@@ -10,10 +10,10 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use clap::{CommandFactory, Parser};
+use clap::CommandFactory;
 
 use super::{render_result, run_parsed};
-use crate::args::CliArgs;
+use crate::args::{self, CliArgs, Color};
 
 mod iam;
 mod nodes;
@@ -109,6 +109,13 @@ const POLICY: &str =
 const ELSEWHERE: &[(&str, &str)] = &[
     ("event explain", "tests/history/explain.rs"),
     ("event search", "tests/history/explain.rs"),
+    ("queue fail", "tests/end_to_end/worker_cli.rs"),
+    ("queue peek", "tests/end_to_end/worker_cli.rs"),
+    ("queue status", "tests/end_to_end/worker_cli.rs"),
+    ("reminder setup", "tests/end_to_end/reminders.rs"),
+    ("reminder put", "tests/end_to_end/reminders.rs"),
+    ("reminder cancel", "tests/end_to_end/reminders.rs"),
+    ("reminder list", "tests/end_to_end/reminders.rs"),
     ("pipe create", "tests/cli/pipes.rs"),
     ("pipe list", "tests/cli/pipes.rs"),
     ("pipe describe", "tests/cli/pipes.rs"),
@@ -298,9 +305,9 @@ fn every_command_has_a_snapshot() {
 /// What a terminal would show, with the exit code at the end.
 async fn shown(line: &str, dir: &Path) -> String {
     let place = dir.display().to_string();
-    let words = line.split(' ').map(|word| word.replace("DIR", &place));
+    let words = ["bascule"].into_iter().chain(line.split(' ')).map(|word| word.replace("DIR", &place).into());
     let mut text = format!("$ bascule {line}\n");
-    let code = match CliArgs::try_parse_from(std::iter::once("bascule".to_owned()).chain(words)) {
+    let code = match args::parse(words.collect(), Color::Never) {
         Err(error) => {
             text.push_str(&error.to_string());
             2
