@@ -18,16 +18,19 @@ mod findings;
 mod held_events;
 mod keys;
 mod lists;
+mod map;
 mod metrics;
 mod next_steps;
 mod overview;
 mod pipes;
 mod queues;
 mod quotas;
+mod rates;
 mod region_links;
 mod rule;
 mod schedules;
 mod schemas;
+mod severity;
 mod target;
 mod trouble;
 mod validators;
@@ -43,6 +46,7 @@ use crate::visit::Visit;
 pub(crate) fn page<'a>(visit: &'a Visit<'a>) -> PortFuture<'a, Result<Page, Refusal>> {
     match visit.request.path {
         "/" => Box::pin(overview::page(visit)),
+        "/map" => Box::pin(map::page(visit)),
         "/buses" => Box::pin(buses::page(visit)),
         "/bus" => Box::pin(bus::page(visit)),
         "/rule" => Box::pin(rule::page(visit)),

@@ -1,4 +1,10 @@
 //! The timeline of one event: what became of it, why, and what to do.
+//!
+//! In: the id of an event or of a schedule's run, and what ExplainEvent says about it.
+//! Out: a page that leads with the diagnosis and the next step.
+//! Never: "not found" without saying what the search could not see.
+
+mod message_steps;
 
 use std::collections::BTreeSet;
 
@@ -8,9 +14,11 @@ use maud::{Html, html};
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
-    Diagnosis, EventArrival, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery, MissedRule,
+    Diagnosis, EventArrival, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery,
+    ListScheduleGroupsRequest, MissedRule,
 };
 
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, parts};
@@ -23,6 +31,9 @@ use crate::visit::Visit;
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let (bus, event) = find(visit).await?;
     let (diagnosis, group) = (event.diagnosis.clone().unwrap_or_default(), bus.strip_prefix(GROUP_PREFIX));
+    let deliveries = event.arrivals.iter().flat_map(|it| &it.deliveries);
+    let arns: Vec<&str> = deliveries.map(|it| it.target_arn.as_str()).collect();
+    let addresses = Addresses::read(visit, &arns).await;
     let body = html! {
         .notice.(parts::tone(diagnosis.outcome())) {
             p { strong { (parts::prose(&diagnosis.summary)) } }
@@ -43,7 +54,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         ]))
         @if !event.arrivals.is_empty() {
             h2 { "Timeline" }
-            ol.timeline { @for it in &event.arrivals { (arrival(&bus, &event, it)) } }
+            ol.timeline { @for it in &event.arrivals { (arrival(&bus, &event, it, &addresses)) } }
         }
         @if !event.missed_rules.is_empty() {
             h2 { "Rules that did not get it" }
@@ -61,7 +72,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     })
 }
 
-/// Without a bus in the query, it looks on the first buses.
+/// Without a bus in the query, it looks on the first buses, and then in the first groups of schedules.
 async fn find(visit: &Visit<'_>) -> Result<(String, ExplainEventResponse), Refusal> {
     let explain = |bus: &String| {
         visit.call(ExplainEventRequest {
@@ -91,6 +102,15 @@ async fn find(visit: &Visit<'_>) -> Result<(String, ExplainEventResponse), Refus
             }
         }
     }
+    // A queue's message names its event, but not whether that is the run of a schedule.
+    let groups = visit.call(ListScheduleGroupsRequest { page_size: DETAILED_PAGE_ROWS, ..Default::default() }).await;
+    let groups = groups.unwrap_or_default().schedule_groups;
+    let owners: Vec<_> = groups.iter().map(|it| format!("{GROUP_PREFIX}{}", it.name)).collect();
+    for (owner, result) in owners.iter().zip(join_all(owners.iter().map(explain)).await) {
+        if let Some(run) = result.ok().filter(|it| !it.arrivals.is_empty()) {
+            return Ok((owner.clone(), run));
+        }
+    }
     let message = not_found(searched, &gaps);
     Err(refused.filter(|_| searched == 0).unwrap_or_else(|| Refusal::new(Reason::ResourceNotFound, message)))
 }
@@ -109,11 +129,14 @@ fn not_found(searched: usize, gaps: &BTreeSet<String>) -> String {
     format!("{text} Buses searched: {searched}. Choose its bus to learn more.")
 }
 
-fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> Html {
+fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival, addresses: &Addresses) -> Html {
     let origin = arrival.origin.clone().unwrap_or_default();
     html! {
         li.(if arrival.error_code.is_empty() { "accent" } else { "bad" }) {
-            h3 { (parts::time(arrival.received_time.as_ref())) @if bus.starts_with(GROUP_PREFIX) { " Started" } @else { " Reached the bus" } }
+            h3 {
+                (parts::time(arrival.received_time.as_ref()))
+                @if bus.starts_with(GROUP_PREFIX) { " Started" } @else { " Reached the bus" }
+            }
             p.muted { "Origin: " (format::words(origin.kind())) " " code { (origin.name) } }
             @if !arrival.error_code.is_empty() {
                 p { "Refused with " (arrival.error_code) ": " (parts::prose(&arrival.error_message)) }
@@ -122,11 +145,11 @@ fn arrival(bus: &str, event: &ExplainEventResponse, arrival: &EventArrival) -> H
             @if !arrival.archives.is_empty() { p { "Archived in " code { (arrival.archives.join(", ")) } "." } }
             @if arrival.deliveries.is_empty() { p { "It went to no target." } }
         }
-        @for it in &arrival.deliveries { (delivery(bus, event, it)) }
+        @for it in &arrival.deliveries { (delivery(bus, event, it, addresses)) }
     }
 }
 
-fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> Html {
+fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDelivery, addresses: &Addresses) -> Html {
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let (path, group) =
         (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), bus.strip_prefix(GROUP_PREFIX));
@@ -141,13 +164,14 @@ fn delivery(bus: &str, event: &ExplainEventResponse, delivery: &ExplainedDeliver
                 }
                 " " (parts::badge(diagnosis.outcome()))
             }
-            p.muted { code { (delivery.target_arn) } }
+            p { (addresses.show(&delivery.target_arn)) }
             @if is_superseded(event, delivery) { p { (parts::prose(&diagnosis.summary)) " It was sent again later." } }
             @else if is_news(event, &diagnosis) {
                 (explanation(&diagnosis))
                 @if group.is_none() { p.buttons { (next_steps::for_delivery(bus, &event.event_id, delivery)) } }
             }
             (attempts(delivery))
+            (message_steps::timeline(delivery))
         }
     }
 }

@@ -3,7 +3,8 @@
 use maud::{Html, html};
 
 use bascule_api::v1::{
-    Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainEventResponse, ExplainedDelivery, MissedRule,
+    Diagnosis, DiagnosisReason as Reason, EventOutcome, ExplainEventResponse, ExplainedDelivery, MessageStepKind,
+    MissedRule,
 };
 
 use crate::actions::prerequisites::{action_for, queue_name};
@@ -36,6 +37,7 @@ pub(super) fn main_diagnosis(event: &ExplainEventResponse) -> Option<&Diagnosis>
 
 pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Html {
     let outcome = event.diagnosis.as_ref().map(Diagnosis::outcome).unwrap_or_default();
+    let has_expired = event.diagnosis.as_ref().is_some_and(|it| it.reason() == Reason::MessageExpired);
     let fields = [("bus", bus), ("event", &event.event_id)];
     html! {
         @if let Some(delivery) = main_delivery(event) { (for_delivery(bus, &event.event_id, delivery)) }
@@ -44,7 +46,7 @@ pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Html {
             (links::action("Put the event again", "put-again", &fields))
             (links::action("New rule for such events", "put-rule", &fields))
         }
-        @if outcome == EventOutcome::Cancelled && !event.event.is_empty() {
+        @if (outcome == EventOutcome::Cancelled || has_expired) && !event.event.is_empty() {
             (links::action("Put the event again", "put-again", &fields))
         }
         @if outcome == EventOutcome::Quarantined { (links::action("Redrive", "redrive", &fields)) }
@@ -53,6 +55,9 @@ pub(super) fn for_event(bus: &str, event: &ExplainEventResponse) -> Html {
 }
 
 pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery) -> Html {
+    if let Some(steps) = for_message(delivery) {
+        return steps;
+    }
     let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
     let (path, arn) = (TargetPath::new(bus, &delivery.rule_name, &delivery.target_id), &delivery.target_arn);
     let action = |label, name| path.action(label, name, event);
@@ -89,7 +94,38 @@ pub(super) fn for_delivery(bus: &str, event: &str, delivery: &ExplainedDelivery)
     }
 }
 
+/// The steps for a delivery that reached a queue, and whose message then met with trouble. None for any other.
+fn for_message(delivery: &ExplainedDelivery) -> Option<Html> {
+    let last_place = delivery.message_steps.last().map(|it| match it.kind() {
+        MessageStepKind::DeadLettered | MessageStepKind::Moved => it.destination_queue_name.clone(),
+        _ => it.queue_name.clone(),
+    });
+    let queue = last_place.or_else(|| queue_name(&delivery.target_arn)).unwrap_or_default();
+    let show = |label| parts::button(label, &links::named("/queue", &queue));
+    let action = |label, name| links::action(label, name, &[("name", &queue)]);
+    let steps = match delivery.diagnosis.as_ref()?.reason() {
+        Reason::HandlerFailed | Reason::MessagePurged => show("Show the queue"),
+        Reason::MessageNotDeleted => html! {
+            (show("Show the queue")) (action("Change the visibility timeout", "put-queue"))
+        },
+        Reason::MessageDeadLettered => html! {
+            (show("Show the dead-letter queue")) (action("Move its messages back", "move-messages"))
+        },
+        Reason::MessageExpired => html! { (show("Show the queue")) (action("Keep messages longer", "put-queue")) },
+        _ => return None,
+    };
+    // A deleted queue has no name.
+    Some(if queue.is_empty() {
+        html! {}
+    } else {
+        steps
+    })
+}
+
 pub(super) fn for_run(group: &str, run: &ExplainEventResponse) -> Html {
+    if let Some(steps) = main_delivery(run).and_then(for_message) {
+        return steps;
+    }
     let owner = format!("{}{group}", links::GROUP_PREFIX);
     html! {
         @if let Some(delivery) = main_delivery(run) { (redrive("Redrive this run", &owner, &run.event_id, delivery)) }

@@ -5,7 +5,7 @@ use maud::html;
 use bascule_api::status::Refusal;
 
 use crate::html::layout::Page;
-use crate::html::links;
+use crate::html::{links, parts};
 use crate::pages::buses::Buses;
 use crate::pages::metrics;
 use crate::pages::trouble::Trouble;
@@ -18,7 +18,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (trouble.render())
         @if let Ok(buses) = &buses { (buses.needing_attention()) }
         (traffic)
-        p.buttons { (links::action("Put a test event", "put-event", &[])) }
+        p.buttons { (parts::button("Show the map", "/map")) (links::action("Put a test event", "put-event", &[])) }
     };
     Ok(Page::new("Overview", body))
 }

@@ -1,13 +1,15 @@
 //! Looks for what needs attention, and keeps track of what it could not look at.
 //!
-//! It checks the first 20 buses and the first 20 groups of schedules. The number of stuck runs is the account's backlog
-//! less that of its buses. So it is approximate, is missing with more than 20 buses, and names no schedule.
+//! It checks the first 20 buses, the first 20 groups of schedules and the first 2,000 queues. The number of stuck runs
+//! is the account's backlog less that of its buses. So it is approximate, is missing with more than 20 buses, and
+//! names no schedule.
 //!
 //! In: API responses, and the buses that the overview has read.
 //! Out: the notices at the top of the overview.
 //! Never: "no problem" for what was not checked in full.
 
 mod pipes;
+mod queues;
 
 use futures_util::future::join_all;
 use maud::{Html, html};
@@ -72,13 +74,14 @@ impl Trouble {
             Box::pin(Self::of("nodes", nodes(visit))),
             Box::pin(Self::of("alarms", alarms(visit))),
             Box::pin(Self::of("waiting deliveries", backlog(visit, buses().ok()))),
-            Box::pin(Self::of("dead letters and quarantine", async { Ok(held(visit, buses()?).await) })),
+            Box::pin(Self::of("queues and their consumers", queues::check(visit))),
+            Box::pin(Self::of("dead letters and quarantine of buses", async { Ok(held(visit, buses()?).await) })),
             Box::pin(Self::of("failed runs of schedules", failed_runs(visit))),
             Box::pin(Self::of("pipes", pipes::check(visit))),
             Box::pin(Self::of("validators", validators(visit))),
             Box::pin(Self::of("the traffic of buses", async { Ok(traffic(buses()?)) })),
         );
-        <[Self; 8]>::from(checks).into_iter().fold(Self::default(), |mut all, one| {
+        <[Self; 9]>::from(checks).into_iter().fold(Self::default(), |mut all, one| {
             all.bad.extend(one.bad);
             all.warnings.extend(one.warnings);
             all.fine.extend(one.fine);
