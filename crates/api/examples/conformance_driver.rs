@@ -1,13 +1,16 @@
 //! Lets the conformance suite use the Rust client. `clients/conformance/README.md` has the protocol.
 
+use std::collections::HashMap;
 use std::io::{self, Write};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use bascule_api::client::consumer::ConsumeOptions;
 use bascule_api::client::endpoints::Endpoints;
+use bascule_api::client::failure::{Backoff, Failure};
+use bascule_api::client::reminder::When;
 use bascule_api::client::retry::Repeat;
-use bascule_api::client::subscription::{Following, Subscription};
+use bascule_api::client::subscription::{Following, Message, Subscription};
 use bascule_api::client::{Client, Deadlines, Session};
 use bascule_api::error::Error;
 use bascule_api::reasons::Reason;
@@ -24,6 +27,8 @@ struct Driver {
     endpoints: Endpoints,
     deadlines: Deadlines,
     subscription: Option<Subscription>,
+    /// The messages from `receive`, by receipt handle.
+    received: HashMap<String, Message>,
     consumer: JoinSet<Result<(), Error>>,
     stop: Arc<Notify>,
     /// The messages for which a handler was started.
@@ -48,8 +53,24 @@ impl Driver {
             }
             "receive" => {
                 let wait = Duration::from_millis(u64::from(number(request, "wait_ms")));
-                let message = timeout(wait, self.subscription()?.message()).await.ok().transpose()?;
-                Ok(json!({ "message": message.as_ref().map(shown) }))
+                let message = timeout(wait, self.subscription()?.receive()).await.ok().transpose()?;
+                let answer = json!({ "message": message.as_deref().map(shown) });
+                self.received.extend(message.map(|it| (it.receipt_handle.clone(), it)));
+                Ok(answer)
+            }
+            "retry_after" | "give_up" => Box::pin(self.fail(request)).await,
+            "remind" => {
+                let after = When::After(millis(request, "delay_ms"));
+                let when =
+                    if request["at_ms"].is_null() { after } else { When::At(UNIX_EPOCH + millis(request, "at_ms")) };
+                let (queue, name, body) = (text(request, "queue"), text(request, "name"), text(request, "body"));
+                Client::new(self.endpoints.clone()).remind(&queue, &name, when, body).await?;
+                Ok(json!({}))
+            }
+            "cancel_reminder" => {
+                let (queue, name) = (text(request, "queue"), text(request, "name"));
+                let existed = Client::new(self.endpoints.clone()).cancel_reminder(&queue, &name).await?;
+                Ok(json!({ "existed": existed }))
             }
             "consume" => {
                 self.consume(request);
@@ -94,12 +115,30 @@ impl Driver {
         Ok(subscription.settled().await?.into_iter().map(|result| result.error_code).collect())
     }
 
+    async fn fail(&self, request: &Value) -> Result<Value, Error> {
+        let message = self.received.get(&text(request, "receipt_handle"));
+        let message = message.ok_or_else(|| Status::failed_precondition("no message has this receipt handle"))?;
+        let reason = text(request, "reason");
+        let reported = match text(request, "op").as_str() {
+            "give_up" => message.give_up(&reason).await,
+            _ => message.retry_after(millis(request, "delay_ms"), &reason).await,
+        };
+        match reported {
+            Ok(_) => Ok(json!({ "error_code": "" })),
+            Err(Error::Refused(refusal)) => Ok(json!({ "error_code": refusal.reason.name() })),
+            Err(error) => Err(error),
+        }
+    }
+
     fn consume(&mut self, request: &Value) {
-        let time = |key: &str| Duration::from_millis(u64::from(number(request, key)));
+        let (time, backoff) = (|key: &str| millis(request, key), &request["backoff"]);
         let options = ConsumeOptions {
             concurrency: number(request, "concurrency"),
             max_extension: time("max_extension_ms"),
             drain_timeout: time("drain_ms"),
+            backoff: backoff
+                .is_object()
+                .then(|| Backoff { initial: millis(backoff, "initial_ms"), max: millis(backoff, "max_ms") }),
             ..ConsumeOptions::default()
         };
         let (handled, pause) = (self.handled.clone(), time("handler_ms"));
@@ -107,18 +146,37 @@ impl Driver {
             handled.send_modify(|all| all.push(shown(&message)));
             async move {
                 tokio::time::sleep(pause).await;
-                if message.body == "fail" && message.receive_count == 1 { Err(()) } else { Ok(()) }
+                if message.receive_count == 1 { obey(&message.body) } else { Ok(()) }
             }
         };
         let (endpoints, queue, stop) = (self.endpoints.clone(), text(request, "queue"), Arc::new(Notify::new()));
         self.stop = Arc::clone(&stop);
-        self.consumer
-            .spawn(async move { endpoints.consume(&queue, options, handler, stop.notified()).await.map(drop) });
+        self.consumer.spawn(async move {
+            endpoints.consume_reporting(&queue, options, handler, stop.notified()).await.map(drop)
+        });
+    }
+}
+
+fn obey(body: &str) -> Result<(), Failure> {
+    if let Some(ms) = body.strip_prefix("retry ").and_then(|ms| ms.parse().ok()) {
+        return Err(Failure::retry_after(Duration::from_millis(ms), "the message asked for a retry"));
+    }
+    match body {
+        "fail" => Err(io::Error::other("the message asked for a failure").into()),
+        "fail long" => Err(io::Error::other("😀".repeat(2_000)).into()),
+        "give up" => Err(Failure::give_up("the message asked to give up")),
+        _ => Ok(()),
     }
 }
 
 fn shown(message: &QueueMessage) -> Value {
-    json!({ "body": message.body, "receipt_handle": message.receipt_handle, "receive_count": message.receive_count })
+    json!({
+        "body": message.body,
+        "receipt_handle": message.receipt_handle,
+        "receive_count": message.receive_count,
+        "event_id": message.event_id,
+        "last_error": message.last_error,
+    })
 }
 
 async fn put(endpoints: &Endpoints, request: &Value) -> Result<Value, Error> {
@@ -150,6 +208,10 @@ async fn describe_queue(endpoints: &Endpoints, request: &Value) -> Result<Value,
 
 fn text(object: &Value, key: &str) -> String {
     object[key].as_str().unwrap_or_default().to_owned()
+}
+
+fn millis(object: &Value, key: &str) -> Duration {
+    Duration::from_millis(object[key].as_u64().unwrap_or_default())
 }
 
 fn number(object: &Value, key: &str) -> u32 {
@@ -191,6 +253,7 @@ async fn main() -> Result<(), Fatal> {
         endpoints,
         deadlines,
         subscription: None,
+        received: HashMap::new(),
         consumer: JoinSet::new(),
         stop: Arc::default(),
         handled: watch::Sender::default(),

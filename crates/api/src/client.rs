@@ -36,10 +36,12 @@ pub mod credentials;
 pub mod endpoints;
 pub mod event;
 pub mod failover;
+pub mod failure;
 pub mod lookup;
 pub mod publisher;
 pub mod put;
 mod put_stream;
+pub mod reminder;
 pub mod retry;
 mod runtime;
 pub mod subscription;
@@ -48,6 +50,9 @@ mod wire;
 
 pub use application::Client;
 pub use wire::{Envelope, Wire};
+
+/// Names this client among the consumers of a queue, and in the audit log.
+const USER_AGENT: &str = concat!("bascule-rust/", env!("CARGO_PKG_VERSION"));
 
 /// A server's address and the client's credentials.
 #[derive(Clone)]
@@ -117,6 +122,7 @@ impl Context {
         let endpoint = endpoint
             .tls_config(tls)
             .map_err(|source| Error::Credentials { endpoint: self.endpoint.clone(), source })?;
+        let endpoint = endpoint.user_agent(USER_AGENT).map_err(|_| wrong())?;
         Ok(endpoint
             .connect_timeout(Duration::from_millis(CONNECT_MAX_MS))
             .timeout(Duration::from_millis(ATTEMPT_DEADLINE_MAX_MS))

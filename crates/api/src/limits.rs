@@ -113,6 +113,18 @@ pub const EXTENSION_MARGIN_MAX_S: u32 = 30;
 pub const EXTENSION_DEFAULT_S: u64 = 3_600;
 /// By default, a consumer that stops waits this long for its handlers.
 pub const DRAIN_DEFAULT_S: u64 = 30;
+/// With backoff, the longest delay after a message's first failure, by default.
+pub const BACKOFF_INITIAL_DEFAULT_S: u64 = 1;
+/// With backoff, the longest delay after any failure, by default.
+pub const BACKOFF_MAX_DEFAULT_S: u64 = 900;
+/// How much of a handler's error a client reports.
+pub const FAILURE_TEXT_MAX_CHARS: usize = 1_024;
+/// The longest name of a queue with reminders. With `reminders-` before it, it names a role and a schedule group.
+pub const REMINDER_QUEUE_NAME_MAX_CHARS: usize = 54;
+/// How often a client tries to create or else replace a reminder that others change at the same time.
+pub const REMINDER_ROUNDS_COUNT: u32 = 5;
+/// How many ARNs of queues a client remembers for reminders.
+pub const QUEUE_ARNS_CACHED_MAX_COUNT: usize = 1_000;
 
 /// Maximum length of an error reason (AIP-193). Part of the released client API.
 pub const REASON_MAX_CHARS: usize = 63;

@@ -10,6 +10,7 @@ use crate::client::buffered::BufferedPublisher;
 use crate::client::consumer::{ConsumeOptions, ConsumeSummary};
 use crate::client::endpoints::Endpoints;
 use crate::client::event::{self, Event, PutError};
+use crate::client::failure::Failure;
 use crate::client::lookup::{self, ContextError};
 use crate::client::retry::Repeat;
 use crate::client::subscription::{Following, Subscription};
@@ -110,6 +111,20 @@ impl Client {
         shutdown: impl Future<Output = ()>,
     ) -> Result<ConsumeSummary, Error> {
         self.endpoints.consume(queue, options, handler, shutdown).await
+    }
+
+    /// Runs `handler` for each message, like [`Endpoints::consume_reporting`].
+    ///
+    /// # Errors
+    /// Fails like [`Endpoints::consume`].
+    pub async fn consume_reporting<W: Future<Output = Result<(), Failure>>>(
+        &self,
+        queue: &str,
+        options: ConsumeOptions,
+        handler: impl FnMut(QueueMessage) -> W,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<ConsumeSummary, Error> {
+        self.endpoints.consume_reporting(queue, options, handler, shutdown).await
     }
 
     /// Calls the unary operation that the request's type names. After an unknown outcome, it is sent again only if it

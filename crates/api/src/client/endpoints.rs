@@ -5,6 +5,7 @@
 //! Never: retries a publish that may have succeeded, sends one call to two nodes at once, or starts another round
 //! without a backoff.
 
+use std::collections::HashMap;
 use std::fmt;
 use std::future::Future;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -48,6 +49,8 @@ pub struct Endpoints {
     /// The session token, if calls act as a role.
     token: Option<SessionToken>,
     renewal: Option<Arc<Mutex<Renewal>>>,
+    /// The ARNs of the queues that had reminders, by the name that the caller gave.
+    pub(super) queue_arns: Arc<Mutex<HashMap<String, String>>>,
 }
 
 /// One node.
@@ -131,6 +134,7 @@ impl Endpoints {
         Self {
             places: endpoints.into_iter().map(place).collect(),
             turn: Arc::default(),
+            queue_arns: Arc::default(),
             clock,
             entropy,
             deadlines: Deadlines::default(),

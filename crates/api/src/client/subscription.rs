@@ -16,7 +16,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinHandle;
 use tonic::{Code, Status};
 
@@ -88,11 +88,24 @@ pub struct Subscription {
 /// Keeps a message hidden until it is dropped.
 #[derive(Debug)]
 #[must_use = "the message is extended only while this exists"]
-pub struct KeepHidden(JoinHandle<()>);
+pub struct KeepHidden {
+    task: JoinHandle<()>,
+    /// Locked while an extension is in progress.
+    extending: Arc<Mutex<()>>,
+}
+
+impl KeepHidden {
+    /// Stops, and waits for an extension that is in progress, which could otherwise overwrite a delay that is set next.
+    pub async fn stop(mut self) {
+        let _idle = self.extending.lock().await;
+        self.task.abort();
+        let _ = (&mut self.task).await;
+    }
+}
 
 impl Drop for KeepHidden {
     fn drop(&mut self) {
-        self.0.abort();
+        self.task.abort();
     }
 }
 
@@ -222,15 +235,18 @@ impl Subscription {
         let (shared, id, handle) =
             (Arc::clone(&self.shared), message.message_id.clone(), message.receipt_handle.clone());
         let timeout_s = shared.held().following.visibility_timeout;
-        KeepHidden(runtime::spawn(Box::pin(async move {
+        let extending = Arc::new(Mutex::new(()));
+        let lock = Arc::clone(&extending);
+        let task = runtime::spawn(Box::pin(async move {
             if timeout_s == Some(0) || limit.is_zero() {
                 return;
             }
-            let why = shared.receipts.keep_hidden(&handle, timeout_s, limit).await;
+            let why = shared.receipts.keep_hidden(&handle, timeout_s, limit, &lock).await;
             if let Some(warnings) = warnings {
                 let _ = warnings.try_send(format!("message `{id}` is no longer kept hidden: {why}"));
             }
-        })))
+        }));
+        KeepHidden { task, extending }
     }
 
     pub(super) fn receipts(&self) -> Receipts {

@@ -5,8 +5,9 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use super::receipts::Receipts;
+use crate::client::failure::{Failure, whole_seconds};
 use crate::error::Error;
-use crate::v1::QueueMessage;
+use crate::v1::{FailMessageResponse, QueueMessage};
 
 /// A message with the fields of [`QueueMessage`]. Unless it is acknowledged, it comes again. Its methods wait for their
 /// result, and also work in another task or after the subscription is closed.
@@ -34,6 +35,33 @@ impl Message {
         self.extend(delay).await
     }
 
+    /// Reports that the message could not be processed. The response's warnings say what was not done as asked: the
+    /// queue may lack a dead-letter queue, and releases up to 0.4.0 only apply the delay.
+    ///
+    /// If the message is kept hidden, first call [`KeepHidden::stop`](super::KeepHidden::stop).
+    ///
+    /// # Errors
+    /// Fails like [`Message::ack`].
+    pub async fn fail(&self, failure: Failure) -> Result<FailMessageResponse, Error> {
+        Box::pin(self.receipts.fail(&self.message.receipt_handle, failure)).await
+    }
+
+    /// Like [`Message::fail`] with [`Failure::retry_after`].
+    ///
+    /// # Errors
+    /// Fails like [`Message::ack`].
+    pub async fn retry_after(&self, delay: Duration, reason: &str) -> Result<FailMessageResponse, Error> {
+        self.fail(Failure::retry_after(delay, reason)).await
+    }
+
+    /// Like [`Message::fail`] with [`Failure::give_up`].
+    ///
+    /// # Errors
+    /// Fails like [`Message::ack`].
+    pub async fn give_up(&self, reason: &str) -> Result<FailMessageResponse, Error> {
+        self.fail(Failure::give_up(reason)).await
+    }
+
     /// Keeps the message hidden for `timeout` from now, which is rounded up to seconds.
     ///
     /// # Errors
@@ -41,10 +69,6 @@ impl Message {
     pub async fn extend(&self, timeout: Duration) -> Result<(), Error> {
         self.receipts.hide(&self.message.receipt_handle, whole_seconds(timeout)).await
     }
-}
-
-fn whole_seconds(time: Duration) -> u32 {
-    u32::try_from(time.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
 }
 
 impl Deref for Message {
@@ -58,17 +82,5 @@ impl Deref for Message {
 impl fmt::Debug for Message {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&self.message, f)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn times_are_rounded_up_and_never_wrap() {
-        for (ms, seconds) in [(0, 0), (1, 1), (1_000, 1), (1_001, 2), (u64::MAX, u32::MAX)] {
-            assert_eq!(whole_seconds(Duration::from_millis(ms)), seconds, "{ms}");
-        }
     }
 }

@@ -1,12 +1,15 @@
-//! Extends, returns and deletes single messages. These are calls beside the stream, so they work while there is none,
+//! Extends, returns, fails and deletes single messages. These are calls beside the stream, so they work while there is none,
 //! and a missing permission does not end it.
 
 use std::time::Duration;
 
 use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
+use tokio::sync::Mutex;
 use tokio::time::timeout;
+use tonic::Code;
 
 use super::nodes::Nodes;
+use crate::client::failure::Failure;
 use crate::client::retry::Repeat;
 use crate::client::runtime::{Stopwatch, sleep_ms};
 use crate::error::Error;
@@ -16,8 +19,19 @@ use crate::status::Refusal;
 use crate::unary::AnyRequest;
 use crate::v1::{
     ChangeMessageVisibilityRequest, DeleteMessageRequest, DeleteMessageResponse, DescribeQueueRequest,
-    DescribeQueueResponse,
+    DescribeQueueResponse, FailMessageResponse, Warning,
 };
+
+const OLD_SERVER: &str = "the server does not know FailMessage, so errors are not recorded and giving up is not \
+                          possible; delays still work. Upgrade the cluster";
+
+fn is_unimplemented(error: &Error) -> bool {
+    match error {
+        Error::Refused(refusal) => refusal.reason == Reason::OperationUnknown,
+        Error::Foreign { code, .. } => *code == Code::Unimplemented,
+        _ => false,
+    }
+}
 
 /// Whether a call that is safe to repeat may succeed later.
 pub(super) fn is_transient(error: &Error) -> bool {
@@ -87,7 +101,13 @@ impl Receipts {
     }
 
     /// Keeps a message hidden that was just handed out, for `limit` or until the cluster refuses. Returns why it stopped.
-    pub(super) async fn keep_hidden(&self, handle: &str, timeout_s: Option<u32>, limit: Duration) -> String {
+    pub(super) async fn keep_hidden(
+        &self,
+        handle: &str,
+        timeout_s: Option<u32>,
+        limit: Duration,
+        lock: &Mutex<()>,
+    ) -> String {
         // An unknown timeout may be short, so it is replaced at once.
         let mut due_ms = timeout_s.map_or(0, |seconds| u64::from(seconds) * 1_000 / 4);
         let (timeout_s, time) = (timeout_s.unwrap_or(EXTENSION_MARGIN_MAX_S), Stopwatch::start());
@@ -95,6 +115,7 @@ impl Receipts {
         let extending = async {
             loop {
                 sleep_ms(due_ms.saturating_sub(time.ms())).await;
+                let _extending = lock.lock().await;
                 let sent_ms = time.ms();
                 match self.extend(handle, seconds).await {
                     Ok(()) => due_ms = sent_ms + (u64::from(seconds) * 1_000).saturating_sub(reserve_ms),
@@ -104,6 +125,36 @@ impl Receipts {
             }
         };
         timeout(limit, extending).await.unwrap_or_else(|_| format!("its handler has run for {} s", limit.as_secs()))
+    }
+
+    /// Reports a failure, with retries that outlast an election. A server without FailMessage only gets the delay, and
+    /// the response then has a warning with the code OPERATION_UNKNOWN.
+    pub(in crate::client) async fn fail(&self, handle: &str, failure: Failure) -> Result<FailMessageResponse, Error> {
+        let request = failure.into_request(&self.queue_name, handle);
+        let (delay_s, request, time) = (request.retry_delay_seconds, AnyRequest::new(request), Stopwatch::start());
+        loop {
+            match self.nodes.call(Repeat::Freely, request.clone()).await {
+                Err(error) if is_unimplemented(&error) => break,
+                Err(error) if is_transient(&error) && time.ms() < CALL_DEADLINE_MS => {}
+                result => return result.map(|answer| answer.into_message().unwrap_or_default()),
+            }
+            sleep_ms(SUBSCRIBE_RETRY_MS).await;
+        }
+        if let Some(seconds) = delay_s {
+            self.hide(handle, seconds).await?;
+        }
+        let warning = Warning {
+            warning_code: Reason::OperationUnknown.name().to_owned(),
+            subject: self.queue_name.clone(),
+            warning_message: OLD_SERVER.to_owned(),
+            ..Warning::default()
+        };
+        Ok(FailMessageResponse { warnings: vec![warning], ..FailMessageResponse::default() })
+    }
+
+    /// A number for jitter. Without randomness there is none.
+    pub(in crate::client) fn random(&self) -> u64 {
+        self.nodes.random().unwrap_or(0)
     }
 
     /// Deletes a message, with retries that outlast an election.
