@@ -3,7 +3,7 @@
 use bascule_api::time::millis;
 use bascule_api::v1::{
     DeliveryAttempt, Diagnosis, EventArrival, EventOriginKind, EventOutcome, ExplainEventResponse, ExplainedDelivery,
-    HistoryCoverage, SearchEventsResponse,
+    HistoryCoverage, MessageStep, MessageStepKind, SearchEventsResponse,
 };
 use bascule_model::quote;
 use bascule_model::time::Millis;
@@ -13,6 +13,9 @@ use crate::output::{Column, CommandOutput, OutputBlock};
 
 /// The most bus names in the line that says where an event was looked for.
 const NAMED_BUSES_MAX_COUNT: usize = 10;
+
+/// How many of a message's first steps an explanation has, before those that it leaves out.
+const FIRST_STEPS_COUNT: usize = 5;
 
 const RUN_COLUMNS: [Column; 4] =
     [("STARTED", "ReceivedTime"), ("ID", "EventId"), ("OUTCOME", "Outcome"), ("FROM", "Origin.Name")];
@@ -79,12 +82,15 @@ pub fn recent_events(bus: &str, found: &SearchEventsResponse) -> CommandOutput {
     if found.events.iter().any(|event| !event.violation.is_empty()) {
         columns.push(("VIOLATION", "Violation"));
     }
+    let preview = found.events.iter().any(|it| !it.detail_preview.is_empty()).then_some(("DETAIL", "DetailPreview"));
+    columns.extend(preview);
     let more = [("ORIGIN", "Origin.Kind"), ("FROM", "Origin.Name")];
     let none = format!("no such events on the bus `{bus}`; name another with --bus");
     let records = Record::all(&found.events);
     let mut view = match bus.strip_prefix(GROUP_PREFIX) {
         Some(group) => {
-            CommandOutput::list("Events", records, &RUN_COLUMNS, &[], &format!("no such runs in the group `{group}`"))
+            let columns: Vec<Column> = RUN_COLUMNS.into_iter().chain(preview).collect();
+            CommandOutput::list("Events", records, &columns, &[], &format!("no such runs in the group `{group}`"))
         }
         None => CommandOutput::list("Events", records, &columns, &more, &none),
     };
@@ -214,14 +220,53 @@ fn delivery_lines(delivery: &ExplainedDelivery, top: &Diagnosis, is_run: bool) -
         lines.push(format!("    {}  the next attempt is due", time(millis(next))));
     }
     if let Some(end) = &delivery.end_time {
-        lines.push(format!("    {}  ended", time(millis(end))));
+        let what = if delivery.message_steps.is_empty() { "ended" } else { "stored in the queue" };
+        lines.push(format!("    {}  {what}", time(millis(end))));
     }
+    lines.extend(message_lines(delivery));
     let is_said = top.summary.contains(&diagnosis.summary) && top.advice == diagnosis.advice;
     if !is_said && reason(&diagnosis) != "DELIVERED" {
         lines.push(format!("    why: {}", diagnosis.summary));
         lines.extend((!diagnosis.advice.is_empty()).then(|| format!("    do:  {}", diagnosis.advice)));
     }
     lines
+}
+
+/// What happened to a delivery's message in its queue.
+fn message_lines(delivery: &ExplainedDelivery) -> Vec<String> {
+    let steps = &delivery.message_steps;
+    let mut lines: Vec<String> = steps.iter().map(step_line).collect();
+    let count = |kind| steps.iter().filter(|step| step.kind() == kind).count();
+    let listed = count(MessageStepKind::Received).saturating_sub(count(MessageStepKind::ReturnedUnread));
+    if let missing @ 1.. = (delivery.receive_count as usize).saturating_sub(listed) {
+        lines.insert(FIRST_STEPS_COUNT.min(lines.len()), format!("    … receives that are not listed: {missing}"));
+    }
+    if delivery.receive_count > 1 {
+        lines.push(format!("    received {} times in all", delivery.receive_count));
+    }
+    lines
+}
+
+fn step_line(step: &MessageStep) -> String {
+    let named = |name: &str| if name.is_empty() { "a deleted queue".to_owned() } else { format!("`{name}`") };
+    let (queue, destination) = (named(&step.queue_name), named(&step.destination_queue_name));
+    let what = match step.kind() {
+        MessageStepKind::Received if step.consumer.is_empty() => format!("received from {queue}"),
+        MessageStepKind::Received => format!("received from {queue} by {}", step.consumer),
+        MessageStepKind::ReturnedUnread => format!("returned to {queue} before a handler saw it"),
+        MessageStepKind::Failed => {
+            let retry = step.retry_time.as_ref().map(|due| format!(", to come again at {}", time(millis(due))));
+            let colon = if step.error.is_empty() { "" } else { ": " };
+            format!("the consumer failed{}{colon}{}", retry.unwrap_or_default(), step.error)
+        }
+        MessageStepKind::Deleted => format!("deleted from {queue}"),
+        MessageStepKind::Expired => format!("expired in {queue}"),
+        MessageStepKind::Purged => format!("purged from {queue}"),
+        MessageStepKind::DeadLettered => format!("moved from {queue} to its dead-letter queue, {destination}"),
+        MessageStepKind::Moved => format!("moved from {queue} to {destination}"),
+        MessageStepKind::Unspecified => format!("a step in {queue} that this version of `bascule` does not know"),
+    };
+    format!("    {}  {what}", time(step.time.as_ref().and_then(millis)))
 }
 
 /// An attempt that a key or a policy prevents keeps its number, and recurs every few seconds.
@@ -275,6 +320,39 @@ mod tests {
     use bascule_api::v1::DeliveryAttemptResult;
 
     use super::*;
+
+    #[test]
+    fn a_message_tells_its_steps_and_what_is_left_out() {
+        let step = |kind: MessageStepKind| MessageStep {
+            kind: kind.into(),
+            queue_name: "jobs".to_owned(),
+            ..MessageStep::default()
+        };
+        let retry_time = Some(bascule_api::time::timestamp(Millis(1_500)));
+        let rows = [
+            (
+                MessageStep { consumer: "worker".to_owned(), ..step(MessageStepKind::Received) },
+                "received from `jobs` by worker",
+            ),
+            (step(MessageStepKind::ReturnedUnread), "returned to `jobs` before a handler saw it"),
+            (step(MessageStepKind::Received), "received from `jobs`"),
+            (
+                MessageStep { error: "no stock".to_owned(), retry_time, ..step(MessageStepKind::Failed) },
+                "the consumer failed, to come again at 1970-01-01T00:00:01.500Z: no stock",
+            ),
+            (step(MessageStepKind::Failed), "the consumer failed"),
+            (step(MessageStepKind::Moved), "moved from `jobs` to a deleted queue"),
+            (step(MessageStepKind::Expired), "expired in `jobs`"),
+        ];
+        let mut expected: Vec<String> = rows.iter().map(|(_, text)| format!("    -  {text}")).collect();
+        let message_steps = rows.into_iter().map(|(step, _)| step).collect();
+        let mut delivery = ExplainedDelivery { message_steps, receive_count: 1, ..ExplainedDelivery::default() };
+        assert_eq!(message_lines(&delivery), expected);
+        delivery.receive_count = 40;
+        expected.insert(5, "    … receives that are not listed: 39".to_owned());
+        expected.push("    received 40 times in all".to_owned());
+        assert_eq!(message_lines(&delivery), expected);
+    }
 
     #[test]
     fn an_attempt_that_stays_prevented_takes_two_lines() {

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::iter;
 
 use bascule_api::v1::{
-    DeleteMessageResult, DescribeQueueResponse, ListQueuesResponse, MessageMoveTask, Queue, QueueCounts, QueueMessage,
+    DeleteMessageResult, DescribeQueueResponse, ListQueuesResponse, MessageMoveTask, PeekMessagesResponse, Queue,
+    QueueCounts, QueueMessage, QueueStatus,
 };
 
 use crate::output::record::{Record, RecordValue};
-use crate::output::{Column, CommandOutput, OutputBlock, rows};
+use crate::output::{Column, CommandOutput, OutputBlock, queue_status, rows};
 
 /// Shows a queue's settings and message counts.
 pub fn description(response: &DescribeQueueResponse) -> CommandOutput {
@@ -28,11 +29,26 @@ pub const COUNT_COLUMNS: [Column; 3] = [
     ("OLDEST S", "OldestMessageAgeInSeconds"),
 ];
 
-/// Pairs each queue of a page with its counts.
-pub fn with_counts(page: &ListQueuesResponse) -> Vec<(Queue, QueueCounts)> {
+/// A queue in a list.
+#[derive(Debug, Clone, Default)]
+pub struct ListedQueue {
+    /// Its settings.
+    pub queue: Queue,
+    /// Its messages.
+    pub counts: QueueCounts,
+    /// Its consumers and its problem, which releases up to 0.4.0 do not report.
+    pub status: Option<QueueStatus>,
+}
+
+/// Gives each queue of a page its counts and its status.
+pub fn listed(page: &ListQueuesResponse) -> Vec<ListedQueue> {
     let counts_unknown_reason = "the node runs an older release; use `bascule queue describe`".to_owned();
     let missing = iter::repeat(QueueCounts { counts_unknown_reason, ..QueueCounts::default() });
-    page.queues.iter().cloned().zip(page.counts.iter().cloned().chain(missing)).collect()
+    let pairs = page.queues.iter().cloned().zip(page.counts.iter().cloned().chain(missing));
+    pairs
+        .enumerate()
+        .map(|(at, (queue, counts))| ListedQueue { queue, counts, status: page.statuses.get(at).cloned() })
+        .collect()
 }
 
 /// Adds the counts that are known to a queue's record.
@@ -49,24 +65,24 @@ pub fn counted(record: Record, counts: &QueueCounts) -> Record {
     record.text("CountsUnknownReason", &counts.counts_unknown_reason)
 }
 
-/// Says why counts are missing or too low, once for each reason.
-pub fn count_notes(queues: &[(Queue, QueueCounts)]) -> BTreeSet<String> {
-    let note = |(queue, counts): &(Queue, QueueCounts)| match counts.counts_unknown_reason.as_str() {
+/// Says why counts are missing or too low, and what was not checked, once for each reason.
+pub fn notes(queues: &[ListedQueue]) -> BTreeSet<String> {
+    let note = |ListedQueue { queue, counts, .. }: &ListedQueue| match counts.counts_unknown_reason.as_str() {
         "" => counts.counts_are_lower_bounds.then(|| format!("`{}` has more messages than were counted", queue.name)),
         reason => Some(format!("some message counts are unknown: {reason}")),
     };
-    queues.iter().filter_map(note).collect()
+    queues.iter().filter_map(note).chain(queue_status::notes(queues)).collect()
 }
 
 /// A list of queues.
-pub fn list(queues: &[(Queue, QueueCounts)]) -> CommandOutput {
+pub fn list(queues: &[ListedQueue]) -> CommandOutput {
     let settings = [
         ("VISIBILITY S", "VisibilityTimeout"),
         ("RETENTION S", "MessageRetentionPeriod"),
         ("CREATED", "CreationTime"),
         ("ARN", "Arn"),
     ];
-    let columns = [&[("NAME", "Name")][..], &COUNT_COLUMNS, &settings].concat();
+    let columns = [&[("NAME", "Name")][..], &COUNT_COLUMNS, queue_status::columns(queues), &settings].concat();
     let wide = [
         ("DELAYED", "DelayedMessageCount"),
         ("MAX MESSAGES", "MaxMessages"),
@@ -74,9 +90,13 @@ pub fn list(queues: &[(Queue, QueueCounts)]) -> CommandOutput {
         ("REDRIVE", "RedrivePolicy"),
         ("KEY", "KmsKeyIdentifier"),
     ];
-    let records = queues.iter().map(|(queue, counts)| counted(Record::of(queue), counts)).collect();
+    let records =
+        queues.iter().map(|it| queue_status::add_to(counted(Record::of(&it.queue), &it.counts), it)).collect();
     let mut list = CommandOutput::list("Queues", records, &columns, &wide, "no queues");
-    count_notes(queues).into_iter().for_each(|note| list.add(OutputBlock::Line(note)));
+    queue_status::problem_lines(queues)
+        .into_iter()
+        .chain(notes(queues))
+        .for_each(|note| list.add(OutputBlock::Line(note)));
     list
 }
 
@@ -107,7 +127,17 @@ pub fn message(message: &QueueMessage) -> CommandOutput {
 
 /// Shows received messages in full.
 pub fn messages(messages: &[QueueMessage]) -> CommandOutput {
-    let records = Record::all(messages);
+    in_full(Record::all(messages))
+}
+
+/// Shows messages that were not received, in full.
+pub fn peeked(response: &PeekMessagesResponse) -> CommandOutput {
+    let mut view = in_full(Record::all(&response.messages));
+    response.notes.iter().for_each(|note| view.add(OutputBlock::Line(format!("note: {note}"))));
+    CommandOutput { json: view.json.texts("Notes", &response.notes), ..view }
+}
+
+fn in_full(records: Vec<Record>) -> CommandOutput {
     let mut parts: Vec<OutputBlock> = records.iter().map(|record| OutputBlock::Fields(record.flat())).collect();
     if parts.is_empty() {
         parts.push(OutputBlock::Line("no messages".to_owned()));

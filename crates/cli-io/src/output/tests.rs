@@ -320,7 +320,7 @@ fn queues() {
     };
     let counts = bascule_api::v1::QueueCounts { counts_unknown_reason: "why".into(), ..Default::default() };
     check(
-        &queue::list(&[(queue.clone(), counts)]),
+        &queue::list(&[queue::ListedQueue { queue: queue.clone(), counts, status: None }]),
         r"
 NAME   VISIBLE  IN FLIGHT  OLDEST S  VISIBILITY S  RETENTION S  CREATED  ARN
 inbox  -        -          -         30            345600       -        arn:q

@@ -1,4 +1,4 @@
-//! One screen of `bascule top`: the cluster's problems and nodes, then a row of figures for each bus or rule, and each queue.
+//! One screen of `bascule top`: the problems of the cluster and its queues, the nodes, then a row of figures for each bus or rule, and each queue.
 //!
 //! In: what was read, and the room for it.
 //! Out: a table that fits, a wide one, and JSON.
@@ -8,11 +8,12 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use bascule_api::admin::v1::DescribeClusterResponse;
-use bascule_api::v1::{Datapoint, GetMetricDataResponse, Queue, QueueCounts};
+use bascule_api::v1::{Datapoint, GetMetricDataResponse};
 use bascule_model::time::Millis;
 
+use crate::output::queue::ListedQueue;
 use crate::output::record::{Record, RecordValue};
-use crate::output::{CommandOutput, OutputBlock, cluster, queue, whole_rows};
+use crate::output::{CommandOutput, OutputBlock, cluster, queue, queue_status, whole_rows};
 
 mod layout;
 
@@ -88,7 +89,7 @@ pub struct Screen {
     /// Each bus or rule with its metrics, which are empty if they could not be read.
     pub rows: Vec<(String, GetMetricDataResponse)>,
     /// The queues. There are none beside the rules of a bus.
-    pub queues: Vec<(Queue, QueueCounts)>,
+    pub queues: Vec<ListedQueue>,
     /// What the screen lacks.
     pub notes: Vec<String>,
 }
@@ -101,11 +102,13 @@ pub fn screen(screen: &Screen, room: Room) -> CommandOutput {
     let title = format!("{time}: rates per second, of the last {PERIOD_SECONDS} seconds{keys}");
     let (mut wide, mut json) = (vec![OutputBlock::Line(title)], Record::new().text("Time", &time));
     let mut narrow = wide.clone();
+    let problems = screen.cluster.as_ref().map(bascule_api::problems::find).unwrap_or_default();
+    // A small terminal cuts off the table of queues, so their problems come first too.
+    let of_queues = queue_status::problem_lines(&screen.queues);
+    for parts in [&mut wide, &mut narrow] {
+        parts.extend(problems.iter().chain(&of_queues).cloned().map(OutputBlock::Line));
+    }
     if let Some(response) = &screen.cluster {
-        let problems = bascule_api::problems::find(response);
-        for parts in [&mut wide, &mut narrow] {
-            parts.extend(problems.iter().cloned().map(OutputBlock::Line));
-        }
         let nodes = cluster::node_statuses(response);
         // A development node registers no nodes.
         if !nodes.is_empty() {
@@ -122,7 +125,7 @@ pub fn screen(screen: &Screen, room: Room) -> CommandOutput {
     // A node that does not answer gives every row the same note.
     let of_metrics: BTreeSet<_> = screen.rows.iter().flat_map(|(_, metrics)| &metrics.notes).collect();
     let notes: Vec<String> =
-        screen.notes.iter().chain(of_metrics).cloned().chain(queue::count_notes(&screen.queues)).collect();
+        screen.notes.iter().chain(of_metrics).cloned().chain(queue::notes(&screen.queues)).collect();
     let rest = (!queues.is_empty()).then_some(table).into_iter().chain(notes.iter().cloned().map(OutputBlock::Line));
     wide.extend(rest.clone());
     narrow.extend(rest);
@@ -187,13 +190,18 @@ fn narrow_nodes(nodes: &[Record]) -> Vec<OutputBlock> {
     [vec![OutputBlock::Rows { head, rows }], reasons].concat()
 }
 
-/// The queues as a table and for JSON, the one with the oldest message first.
-fn queue_table(queues: &[(Queue, QueueCounts)]) -> (OutputBlock, Vec<RecordValue>) {
+/// The queues as a table and for JSON: dead letters first, then other problems, then by the oldest message.
+fn queue_table(queues: &[ListedQueue]) -> (OutputBlock, Vec<RecordValue>) {
     let mut sorted: Vec<_> = queues.iter().collect();
-    sorted.sort_by_key(|(_, counts)| Reverse(counts.oldest_message_age_seconds));
-    let records: Vec<_> =
-        sorted.iter().map(|(it, counts)| queue::counted(Record::new().text("Name", &it.name), counts)).collect();
-    let table = whole_rows(&records, &[&[("QUEUE", "Name")][..], &queue::COUNT_COLUMNS].concat());
+    sorted.sort_by_key(|it| Reverse((queue_status::severity(it), it.counts.oldest_message_age_seconds)));
+    let records: Vec<_> = sorted
+        .iter()
+        .map(|it| queue_status::add_to(queue::counted(Record::new().text("Name", &it.queue.name), &it.counts), it))
+        .collect();
+    let table = whole_rows(
+        &records,
+        &[&[("QUEUE", "Name")][..], &queue::COUNT_COLUMNS, queue_status::columns(queues)].concat(),
+    );
     (table, records.into_iter().map(RecordValue::Record).collect())
 }
 
@@ -213,7 +221,7 @@ fn figure(metrics: &GetMetricDataResponse, metric: &str, kind: Figure) -> Option
 #[cfg(test)]
 mod tests {
     use bascule_api::time::timestamp;
-    use bascule_api::v1::MetricDataResult;
+    use bascule_api::v1::{MetricDataResult, Queue, QueueProblem, QueueStatus};
 
     use super::*;
     use crate::output::OutputFormat;
@@ -238,7 +246,16 @@ mod tests {
         let points = [(20, 9_876_543_210.1), (30, 987_654_321.0)];
         let busy = metrics(&COLUMNS.map(|(_, _, metric, _)| (metric, &points[..])));
         let rows = vec![("default".to_owned(), busy.clone()), ("b".repeat(256), busy)];
-        let queues = vec![(Queue { name: "q".repeat(80), ..Queue::default() }, QueueCounts::default())];
+        let status = Some(QueueStatus {
+            problem: QueueProblem::DeadLetters.into(),
+            summary: "s ".repeat(99),
+            ..QueueStatus::default()
+        });
+        let queues = vec![ListedQueue {
+            queue: Queue { name: "q".repeat(80), ..Queue::default() },
+            status,
+            ..ListedQueue::default()
+        }];
         let read =
             Screen { time: Millis(0), level: Level::Bus, cluster: None, rows, queues, notes: vec!["n ".repeat(99)] };
         let node = Record::new().number("Id", 1).text("Zone", &"z".repeat(63)).text("NotReadyReason", &"r ".repeat(99));
@@ -247,7 +264,7 @@ mod tests {
         let lines = [lines.clone(), layout::fit(&narrow_nodes(&[node]), room)].concat();
         assert!(lines.iter().all(|line| line.chars().count() <= 80), "{lines:#?}");
         // The last column of each table is not cut off.
-        for end in ["q quits", "OLDEST", "11431d", "OLDEST S", "READY", " no"] {
+        for end in ["q quits", "OLDEST", "11431d", "DEAD_LETTERS", "READY", " no"] {
             assert!(lines.iter().any(|line| line.ends_with(end)), "{end}: {lines:#?}");
         }
     }

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 
+use bascule_api::reasons::Reason;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{GetMetricDataRequest, ListMetricsRequest, Statistic};
 use bascule_cli_io::client::all_pages;
@@ -18,6 +19,15 @@ const QUEUE_METRICS: [&str; 4] = [
     "ApproximateNumberOfMessagesNotVisible",
     "ApproximateNumberOfMessagesDelayed",
     "ApproximateAgeOfOldestMessage",
+];
+
+/// Releases up to 0.4.0 refuse these.
+const NEWER_QUEUE_METRICS: [&str; 5] = [
+    "NumberOfMessagesSent",
+    "NumberOfMessagesReceived",
+    "NumberOfMessagesDeleted",
+    "NumberOfMessagesFailed",
+    "ApproximateNumberOfDeadLetters",
 ];
 
 /// The subcommands for metrics.
@@ -53,6 +63,8 @@ pub struct Get {
     #[arg(long, default_value = "", hide_default_value = true, conflicts_with_all = ["bus", "rule"])]
     queue: String,
     /// How a period's measurements become one value [default: the metric's first in `metric list -o wide`]
+    ///
+    /// Only `IngestionToInvocationSuccessLatency` has `p50` and `p99`. They are estimates, within about 20 %.
     #[arg(long, value_enum, ignore_case = true)]
     statistic: Option<StatisticArg>,
     /// Time per value, such as `300` or `5m`; a multiple of 10 seconds [default: 60, or 3600 from more than three hours ago]
@@ -75,6 +87,8 @@ pub enum StatisticArg {
     Maximum,
     #[value(alias = "SampleCount", alias = "SAMPLE_COUNT")]
     SampleCount,
+    P50,
+    P99,
 }
 
 impl From<StatisticArg> for Statistic {
@@ -85,6 +99,8 @@ impl From<StatisticArg> for Statistic {
             StatisticArg::Minimum => Self::Minimum,
             StatisticArg::Maximum => Self::Maximum,
             StatisticArg::SampleCount => Self::SampleCount,
+            StatisticArg::P50 => Self::P50,
+            StatisticArg::P99 => Self::P99,
         }
     }
 }
@@ -105,7 +121,8 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
             Ok(CliOutcome::done(metric::list(&metrics)))
         }
         Verb::Get(mut get) => {
-            if get.names.is_empty() && !get.queue.is_empty() {
+            let is_all_of_queue = get.names.is_empty() && !get.queue.is_empty();
+            if is_all_of_queue {
                 get.names = QUEUE_METRICS.map(str::to_owned).into();
             }
             let request = GetMetricDataRequest {
@@ -118,6 +135,14 @@ pub async fn run(verb: Verb, ctx: &mut CliContext) -> Result<CliOutcome, Error> 
                 start_time: get.from.map(timestamp),
                 end_time: get.to.map(timestamp),
             };
+            if is_all_of_queue {
+                let mut all = request.clone();
+                all.metric_names.extend(NEWER_QUEUE_METRICS.map(str::to_owned));
+                match client.read(all).await {
+                    Err(error) if error.reason() == Some(Reason::ValidationFailed) => {}
+                    response => return Ok(CliOutcome::done(metric::data(&response?))),
+                }
+            }
             Ok(CliOutcome::done(metric::data(&client.read(request).await?)))
         }
     }

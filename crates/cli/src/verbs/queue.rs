@@ -1,5 +1,5 @@
 //! `bascule queue`: create, update, list, describe, delete, purge, receive, subscribe, delete-message, change-visibility,
-//! consume, policy, sources, move.
+//! consume, fail, peek, status, policy, sources, move.
 //!
 //! In: names, settings, receipt handles.
 //! Out: queues with message counts, messages, and the result for each receipt handle.
@@ -22,6 +22,7 @@ use crate::verbs::resource::{commands, report};
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, required_field};
 
 pub mod consume;
+pub mod inspect;
 pub mod messages;
 pub mod moves;
 pub mod policy;
@@ -144,8 +145,17 @@ commands! {
         kms_key_identifier, redrive_allow_policy: redrive_allow, content_based_deduplication, deduplication_scope,
         redrive_policy: redrive_arn.or(no_redrive.then(String::new)).map(|arn| redrive(arn, max_receive_count))
     } => report("queue", &name, "changed");
-    /// List the account's queues with their message counts
+    /// List the account's queues with their message counts, consumers and problems
+    ///
+    /// CONSUMERS counts those that are active. PROBLEM is UNKNOWN if a queue could not be checked, for example without
+    /// `bascule:DescribeQueueStatus`. Both columns are absent if the node runs 0.4.0 or older.
     List(it: List) => list(it, ctx).await;
+    /// Say what is wrong with a queue and what to do, and show who consumes it
+    ///
+    /// A consumer is one principal at one address with one program. The rates are those of about the last minute.
+    /// `-o wide` adds full ARNs and user agents. The exit code is 0 also if there is a problem; scripts read `Problem`
+    /// in the JSON output.
+    Status(it: inspect::Status) => inspect::status(it, ctx).await;
     /// Show a queue's settings and message counts
     Describe {
         /// Name or ARN
@@ -165,6 +175,11 @@ commands! {
     Purge(it: messages::Purge) => messages::purge(it, ctx).await;
     /// Send a message directly to a queue.
     Send(args: send::SendArgs) => send::send(args, ctx).await;
+    /// Show a queue's oldest messages with their last errors, without receiving them
+    ///
+    /// Nothing about the messages changes. Those that are in flight or delayed are shown too, with `HiddenUntilTime`.
+    /// This needs the same permissions as `receive`.
+    Peek(it: inspect::Peek) => inspect::peek(it, ctx).await;
     /// Receive messages and hide them until their visibility timeout expires
     Receive(it: messages::Receive) => messages::receive(it, ctx).await;
     /// Print a queue's messages as they arrive, until Ctrl-C
@@ -187,15 +202,27 @@ commands! {
     /// Run a command for each message, and delete the message if the command succeeds
     ///
     /// The command gets the body on stdin, and BASCULE_MESSAGE_ID and BASCULE_RECEIVE_COUNT in its environment. The
-    /// message stays hidden while the command runs. If that fails, the message comes again when its timeout expires.
+    /// message stays hidden while the command runs. If that fails, the message keeps the exit status and the end of
+    /// stderr as its last error. It comes again after the `--backoff`, or else when its timeout expires. Stderr still
+    /// passes through, but is a pipe for the command.
+    ///
+    /// To decide what happens next, the command writes one of these to the file that BASCULE_RESULT_FILE names:
+    /// `retry-after DURATION [REASON]`, or `give-up [REASON]`, which moves the message to the dead-letter queue now. An
+    /// example is `echo "retry-after 5m the bank is closed" > "$BASCULE_RESULT_FILE"`. If the file has any text, the
+    /// message is not deleted, whatever the exit status. Reporting needs `sqs:ChangeMessageVisibility`.
     ///
     /// After Ctrl-C or SIGTERM, running commands may finish. The drain timeout or a second signal kills them. The exit
     /// code is then 1, as it is if a message of `--count` was not deleted.
     ///
-    /// BASCULE_MESSAGE_GROUP_ID holds the message's group. If the command cannot be started, the exit code is 2.
+    /// BASCULE_MESSAGE_GROUP_ID holds the message's group, and BASCULE_EVENT_ID the id of its event, if it has one.
+    /// If the command cannot be started, the exit code is 2.
     Consume(it: consume::Consume) => Box::pin(consume::consume(it, ctx)).await;
     /// Permanently delete received messages
     DeleteMessage(delete: messages::Delete) => messages::delete(delete, ctx).await;
+    /// Report that a received message could not be processed, and say what happens to it next
+    ///
+    /// The message keeps the error until it is deleted. `queue peek` and `event explain` show it.
+    Fail(it: messages::Fail) => messages::fail(it, ctx).await;
     /// Change a received message's visibility timeout
     ChangeVisibility(change: messages::ChangeVisibilityArgs) => messages::change(change, ctx).await;
     /// Manage a queue's resource policy, which applies in addition to callers' own policies
@@ -247,12 +274,13 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         let request = ListQueuesRequest {
             name_prefix: list.prefix.clone(),
             include_counts: true,
+            include_status: true,
             allow_stale: list.reading.allow_stale,
             page_size: PAGE_MAX_COUNT,
             page_token,
         };
         let page = client.read(request);
-        async move { page.await.map(|page| (queue::with_counts(&page), page.next_page_token)) }
+        async move { page.await.map(|page| (queue::listed(&page), page.next_page_token)) }
     })
     .await?;
     Ok(CliOutcome::done(queue::list(&all)))

@@ -19,8 +19,9 @@ use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::clock;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::{Exit, explain};
+use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::top::{self, Level, PERIOD_SECONDS, Room, Screen};
-use bascule_cli_io::output::{CommandOutput, OutputFormat, queue};
+use bascule_cli_io::output::{CommandOutput, OutputFormat, queue, queue_status};
 use bascule_model::time::Millis;
 
 use crate::verbs::streaming::{InterruptListener, PipeState, write_flushed};
@@ -46,6 +47,8 @@ pub struct Top {
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
     prefix: String,
     /// Show at most this many buses or rules, and as many queues, the first by name; 1 to 100
+    ///
+    /// A queue with a problem is shown beyond this limit too, if it is among the first 100.
     #[arg(long, value_name = "N", default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=100))]
     limit: u32,
     /// Seconds between refreshes; 1 to 3600
@@ -131,8 +134,12 @@ async fn read(top: &Top, client: &ApiClient) -> (Screen, Exit) {
     }
     match queues {
         Ok(page) => {
-            screen.queues = queue::with_counts(&page);
+            let all = queue::listed(&page).into_iter().zip(0..);
+            screen.queues =
+                all.filter(|(it, at)| *at < top.limit || queue_status::severity(it) > 0).map(|it| it.0).collect();
             if !page.next_page_token.is_empty() {
+                screen.notes.push("there are more queues, which were not checked: use --prefix".to_owned());
+            } else if screen.queues.len() < page.queues.len() {
                 screen.notes.push("there are more queues: use --prefix or --limit".to_owned());
             }
         }
@@ -167,8 +174,16 @@ async fn queues(top: &Top, client: &ApiClient) -> Result<ListQueuesResponse, Err
     if top.bus.is_some() {
         return Ok(ListQueuesResponse::default());
     }
-    let (name_prefix, page_size, page_token) = (top.prefix.clone(), top.limit, String::new());
-    client.read(ListQueuesRequest { name_prefix, include_counts: true, allow_stale: true, page_size, page_token }).await
+    let request = ListQueuesRequest {
+        name_prefix: top.prefix.clone(),
+        include_counts: true,
+        include_status: true,
+        allow_stale: true,
+        // More than are shown, so that a queue's name does not hide its problem.
+        page_size: PAGE_MAX_COUNT,
+        page_token: String::new(),
+    };
+    client.read(request).await
 }
 
 fn metrics_of(name: &str, top: &Top, level: Level, now: Millis) -> GetMetricDataRequest {

@@ -9,7 +9,7 @@ use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::time;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
-use bascule_cli_io::output::history;
+use bascule_cli_io::output::{OutputBlock, history};
 use bascule_model::time::Millis;
 
 use super::explain::CALL_MIN_MS;
@@ -58,6 +58,9 @@ pub struct SearchArgs {
     /// Only events received before this time
     #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
+    /// Also show the start of each event's detail; this needs `bascule:GetEvent`
+    #[arg(long)]
+    preview: bool,
     /// Maximum number of events to list
     #[arg(long, value_name = "COUNT", default_value_t = 50, value_parser = clap::value_parser!(u32).range(1..=100_000))]
     limit: u32,
@@ -117,13 +120,20 @@ pub async fn run(args: SearchArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
         detail_type: args.detail_type.unwrap_or_default(),
         outcomes: args.outcomes.into_iter().map(|it| it.to_api().into()).collect(),
         invalid_only: args.invalid,
+        include_preview: args.preview,
         start_time: args.from.map(timestamp),
         end_time: args.to.map(timestamp),
         ..SearchEventsRequest::default()
     };
     let filter = SearchEventsRequest { page_token: args.page_token.unwrap_or_default(), ..filter };
     let found = search(&client, &filter, args.limit, PAGES_MAX_COUNT).await?;
-    Ok(CliOutcome::done(history::recent_events(&filter.event_bus_name, &found)))
+    let mut view = history::recent_events(&filter.event_bus_name, &found);
+    if args.preview && !found.events.is_empty() && found.events.iter().all(|it| it.detail_preview.is_empty()) {
+        let note =
+            "note: There are no previews. They need `bascule:GetEvent`, stored content, and a release after 0.4.0.";
+        view.add(OutputBlock::Line(note.to_owned()));
+    }
+    Ok(CliOutcome::done(view))
 }
 
 /// Reads up to `limit` events from up to `pages` pages.

@@ -1,21 +1,18 @@
 //! `bascule queue consume`: runs a command for each message, and deletes the message if the command succeeds.
 
 use std::cell::Cell;
+use std::env;
 use std::ffi::OsString;
-use std::os::unix::fs::MetadataExt;
-use std::os::unix::process::CommandExt;
+use std::os::fd::OwnedFd;
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::Duration;
-use std::{env, io};
 
 use clap::Args;
-use tokio::io::AsyncWriteExt;
-use tokio::net::unix::pipe;
-use tokio::signal::unix::{SignalKind, signal};
+use futures_util::{StreamExt, stream};
 use tokio::sync::{Notify, mpsc};
 
 use bascule_api::client::consumer::{ConsumeOptions, ConsumeSummary};
+use bascule_api::client::failure::{Backoff, Failure};
 use bascule_api::limits::{DRAIN_DEFAULT_S, EXTENSION_DEFAULT_S};
 use bascule_api::v1::QueueMessage;
 use bascule_cli_io::client::ApiClient;
@@ -24,11 +21,18 @@ use bascule_cli_io::explain::Exit;
 use bascule_cli_io::limits::VISIBILITY_MAX_SECONDS;
 use bascule_cli_io::output::CommandOutput;
 
+use crate::verbs::queue::consume::result_file::ResultFile;
+use crate::verbs::queue::messages::retry_delay;
 use crate::verbs::queue::printer::MessagePrinter;
 use crate::verbs::queue::subscribe::failed;
 use crate::verbs::streaming::InterruptListener;
 use crate::verbs::{CliContext, CliOutcome};
 
+mod command;
+mod result_file;
+
+/// For how many commands at once stderr is passed on after they have exited. As many again wait, and the rest is closed.
+const LEFT_OPEN_MAX_COUNT: usize = 100;
 /// How many warnings wait for a blocked stderr. Further ones are dropped.
 const WARNINGS_MAX_COUNT: usize = 1_000;
 
@@ -53,6 +57,16 @@ pub struct Consume {
     /// How long running commands may take after a signal
     #[arg(long, value_name = "SECONDS", default_value_t = DRAIN_DEFAULT_S)]
     drain_timeout: u64,
+    /// Retry a failed message after about this long, and double that with each receive [default: 1s if the flag has no
+    /// value]
+    ///
+    /// The delay is random between half of that time and the whole, and is rounded up to seconds. Without this flag, a
+    /// failed message comes again when its visibility timeout expires.
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, default_missing_value = "1s", value_parser = retry_delay)]
+    backoff: Option<u32>,
+    /// The longest delay of `--backoff`, at most 12h [default: 15m]
+    #[arg(long, value_name = "DURATION", requires = "backoff", value_parser = retry_delay)]
+    max_backoff: Option<u32>,
     /// The program and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     program: Vec<OsString>,
@@ -77,7 +91,7 @@ pub async fn consume(consume: Consume, ctx: &mut CliContext) -> Result<CliOutcom
         signals.wait().await;
     };
     let exit = tokio::select! {
-        exit = work(&consume, &client, &stop, &warnings) => exit,
+        exit = Box::pin(work(&consume, &client, &stop, &warnings)) => exit,
         () = second_signal => Ok(Exit::Negative),
         () = print => Ok(Exit::Negative),
     };
@@ -95,7 +109,7 @@ async fn work(
     warnings: &mpsc::Sender<String>,
 ) -> Result<Exit, Error> {
     // Finding this out with a message would count as one of its receives.
-    if !consume.program.first().is_some_and(|program| may_be_executable(Path::new(program))) {
+    if !consume.program.first().is_some_and(|program| command::may_be_executable(Path::new(program))) {
         let text = "cannot run the command: there is no such executable file; check the first word after `--`";
         let _ = warnings.try_send(text.to_owned());
         return Ok(Exit::Usage);
@@ -107,91 +121,99 @@ async fn work(
         drain_timeout: Duration::from_secs(consume.drain_timeout),
         max_messages: consume.count,
         warnings: Some(warnings.clone()),
+        backoff: consume.backoff.map(|initial| Backoff {
+            initial: Duration::from_secs(initial.into()),
+            max: consume.max_backoff.map_or(Backoff::default().max, |max| Duration::from_secs(max.into())),
+        }),
     };
-    let cannot_run = &Cell::new(false);
-    let handler = |message: QueueMessage| async move {
-        let text = match run(&consume.program, &message).await {
-            Ok(status) if status.success() => return Ok(()),
-            Ok(status) => {
-                format!("message `{}` stays in the queue: the command failed with {status}", message.message_id)
-            }
-            // Every further message would fail too, and come closer to the dead-letter queue.
-            Err(error) => {
-                cannot_run.set(true);
-                stop.notify_one();
-                format!("stopping: cannot run the command: {error}; check the first word after `--`")
-            }
-        };
-        let _ = warnings.try_send(text);
-        Err(())
+    let (left_open, mut to_relay) = mpsc::channel(LEFT_OPEN_MAX_COUNT);
+    let (cannot_run, lacks_file) = (Cell::new(false), Cell::new(false));
+    let worker = &Worker { program: &consume.program, client, stop, warnings, left_open, cannot_run, lacks_file };
+    let handler = |message| worker.handle(message);
+    let pool = client.pool()?;
+    let consuming = async {
+        match &pool {
+            Some(pool) => pool.consume_reporting(&consume.name, options, handler, stop.notified()).await,
+            None => client.session.consume_reporting(&consume.name, options, handler, stop.notified()).await,
+        }
     };
-    let summary = match client.pool()? {
-        Some(pool) => pool.consume(&consume.name, options, handler, stop.notified()).await,
-        None => client.session.consume(&consume.name, options, handler, stop.notified()).await,
+    let relaying = async {
+        stream::poll_fn(|cx| to_relay.poll_recv(cx))
+            .for_each_concurrent(LEFT_OPEN_MAX_COUNT, command::relay_rest)
+            .await;
+        std::future::pending().await
+    };
+    let summary = tokio::select! {
+        summary = consuming => summary,
+        never = relaying => never,
     };
     let ConsumeSummary { deleted_count, failed_count, undeleted_count, abandoned_count } = summary.map_err(failed)?;
     let _ = warnings.try_send(format!(
         "{deleted_count} deleted, {failed_count} failed, {undeleted_count} not deleted, {abandoned_count} unfinished"
     ));
     let has_failed = abandoned_count > 0 || (consume.count.is_some() && failed_count + undeleted_count > 0);
-    Ok(match (cannot_run.get(), has_failed) {
+    Ok(match (worker.cannot_run.get(), has_failed) {
         (true, _) => Exit::Usage,
         (false, true) => Exit::Negative,
         (false, false) => Exit::Done,
     })
 }
 
-fn may_be_executable(program: &Path) -> bool {
-    let is_executable = |file: &Path| file.metadata().is_ok_and(|it| it.is_file() && it.mode() & 0o111 != 0);
-    if program.components().count() > 1 {
-        return is_executable(program);
-    }
-    env::var_os("PATH").is_none_or(|path| env::split_paths(&path).any(|folder| is_executable(&folder.join(program))))
+/// What the handlers of all messages share.
+struct Worker<'a> {
+    program: &'a [OsString],
+    client: &'a ApiClient,
+    stop: &'a Notify,
+    warnings: &'a mpsc::Sender<String>,
+    /// Takes the stderr of commands that left a process behind.
+    left_open: mpsc::Sender<OwnedFd>,
+    cannot_run: Cell<bool>,
+    /// Whether the warning that there is no result file was given.
+    lacks_file: Cell<bool>,
 }
 
-/// A command that is killed, with the processes that it started, if it still runs when this is dropped.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        if matches!(self.0.try_wait(), Ok(None)) {
-            // The standard library cannot signal a process group.
-            let _ = Command::new("sh").args(["-c", &format!("kill -s KILL -- -{}", self.0.id())]).status();
-            let _ = self.0.kill();
-        }
-    }
-}
-
-async fn run(words: &[OsString], message: &QueueMessage) -> io::Result<ExitStatus> {
-    let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut exits = signal(SignalKind::child())?;
-    let mut running = Command::new(program)
-        .args(arguments)
-        .env("BASCULE_MESSAGE_ID", &message.message_id)
-        .env("BASCULE_MESSAGE_GROUP_ID", message.message_group_id.replace('\0', ""))
-        .env("BASCULE_RECEIVE_COUNT", message.receive_count.to_string())
-        .stdin(Stdio::piped())
-        // Otherwise Ctrl-C in a terminal would also interrupt the command.
-        .process_group(0)
-        .spawn()
-        .map(Running)?;
-    let mut stdin = pipe::Sender::from_owned_fd(running.0.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?.into())?;
-    let feed = async move {
-        // A command need not read its input.
-        let _ = stdin.write_all(message.body.as_bytes()).await;
-        drop(stdin);
-        std::future::pending().await
-    };
-    let wait = async {
-        loop {
-            if let Some(status) = running.0.try_wait()? {
-                return Ok(status);
+impl Worker<'_> {
+    async fn handle(&self, message: QueueMessage) -> Result<(), Failure> {
+        let file = self.result_file();
+        let mut ended = match command::run(self.program, &message, file.as_ref().map(ResultFile::path)).await {
+            Ok(ended) => ended,
+            // Every further message would fail too, and come closer to the dead-letter queue.
+            Err(error) => {
+                self.cannot_run.set(true);
+                self.stop.notify_one();
+                self.warn(format!("stopping: cannot run the command: {error}; check the first word after `--`"));
+                return Err(Failure::new(format_args!("cannot run the command: {error}")));
             }
-            exits.recv().await;
+        };
+        if let Some(stderr) = ended.open_stderr.take() {
+            let _ = self.left_open.try_send(stderr);
         }
-    };
-    tokio::select! {
-        status = wait => status,
-        never = feed => never,
+        let (id, status, ending) = (&message.message_id, ended.status, ended.describe());
+        if let Some(failure) = file.and_then(|file| file.read(&ending)) {
+            self.warn(format!("message `{id}` is not deleted: the command reported: {}", failure.reason()));
+            return Err(failure);
+        }
+        if status.success() {
+            return Ok(());
+        }
+        self.warn(format!("message `{id}` is not deleted: the command failed with {status}"));
+        Err(Failure::new(ending))
+    }
+
+    /// Most commands do not need the file, so they still run on a read-only file system.
+    fn result_file(&self) -> Option<ResultFile> {
+        let folder = env::temp_dir();
+        let created = ResultFile::create(&folder, &self.client.request_id(None).ok()?);
+        if let Err(error) = &created
+            && !self.lacks_file.replace(true)
+        {
+            let folder = folder.display();
+            self.warn(format!("BASCULE_RESULT_FILE is empty: cannot create a file in `{folder}`: {error}; set TMPDIR"));
+        }
+        created.ok()
+    }
+
+    fn warn(&self, text: String) {
+        let _ = self.warnings.try_send(text);
     }
 }

@@ -1,19 +1,22 @@
-//! Receives queue messages, deletes them by receipt handle, and changes their visibility.
+//! Receives queue messages, deletes them by receipt handle, changes their visibility, and reports their failure.
 
 use std::path::PathBuf;
 
 use clap::{ArgGroup, Args};
 
 use bascule_api::client::retry::Repeat;
+use bascule_api::limits::FAILURE_TEXT_MAX_CHARS;
 use bascule_api::v1::{
-    ChangeMessageVisibilityRequest, DeleteMessageRequest, DeleteMessageResponse, PurgeQueueRequest,
+    ChangeMessageVisibilityRequest, DeleteMessageRequest, DeleteMessageResponse, FailMessageRequest, PurgeQueueRequest,
     ReceiveMessageRequest,
 };
 use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::{Error, Intent};
 use bascule_cli_io::explain::explain;
-use bascule_cli_io::inputs::{self, Inputs};
-use bascule_cli_io::limits::{RECEIPT_LINE_MAX_BYTES, RECEIPTS_MAX_COUNT, RECEIVE_MARGIN_MS, RECEIVE_WAIT_MAX_SECONDS};
+use bascule_cli_io::inputs::{self, Inputs, time};
+use bascule_cli_io::limits::{
+    RECEIPT_LINE_MAX_BYTES, RECEIPTS_MAX_COUNT, RECEIVE_MARGIN_MS, RECEIVE_WAIT_MAX_SECONDS, VISIBILITY_MAX_SECONDS,
+};
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, queue};
 
@@ -107,6 +110,35 @@ pub struct ChangeVisibilityArgs {
     /// Run all checks without making the change
     #[arg(long)]
     validate_only: bool,
+}
+
+/// The message that could not be processed.
+#[derive(Debug, Args)]
+pub struct Fail {
+    /// Name or ARN
+    name: String,
+    /// Receipt handle as received
+    #[arg(long, value_name = "HANDLE", allow_hyphen_values = true)]
+    receipt_handle: String,
+    /// Why it failed: text, `@FILE`, or `-` for stdin; the first 1,024 characters are kept
+    #[arg(long, value_name = "TEXT")]
+    error: String,
+    /// The message comes again after this long, such as `30s` or `5m`, at most 12h [default: when its visibility
+    /// timeout expires]
+    #[arg(long, value_name = "DURATION", value_parser = retry_delay)]
+    retry_after: Option<u32>,
+    /// Move the message to the queue's dead-letter queue now; if there is none, it is retried
+    #[arg(long, conflicts_with = "retry_after")]
+    give_up: bool,
+    /// Run all checks without making the change
+    #[arg(long)]
+    validate_only: bool,
+}
+
+/// Parses how long a failed message waits, into seconds.
+pub(super) fn retry_delay(text: &str) -> Result<u32, &'static str> {
+    let seconds = time::period(text).ok().filter(|seconds| *seconds <= VISIBILITY_MAX_SECONDS);
+    seconds.ok_or("expected seconds, or a duration such as 90s or 5m, of at most 12h")
 }
 
 /// Receives messages.
@@ -215,4 +247,32 @@ pub async fn change(change: ChangeVisibilityArgs, ctx: &mut CliContext) -> Resul
         (false, seconds) => format!("the message is hidden for {seconds} s"),
     };
     Ok(CliOutcome::changed(text, Record::new(), response.control_index))
+}
+
+/// Reports that a message could not be processed.
+///
+/// # Errors
+/// Fails if the input is invalid or an API call fails.
+pub async fn fail(fail: Fail, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
+    let error = ctx.inputs.free_text("--error", &fail.error)?.trim_end().chars().take(FAILURE_TEXT_MAX_CHARS).collect();
+    let client = ctx.connector.connect().await?;
+    let request = FailMessageRequest {
+        queue_name: fail.name,
+        receipt_handle: fail.receipt_handle,
+        error,
+        retry_delay_seconds: fail.retry_after,
+        give_up: fail.give_up,
+        request_id: client.request_id(None)?,
+        validate_only: fail.validate_only,
+    };
+    let intent = if fail.validate_only { Intent::Read } else { Intent::Write };
+    let response = client.call(intent, Repeat::Freely, request).await?;
+    let text = match (response.dead_letter_queue_arn.as_str(), fail.retry_after) {
+        _ if fail.validate_only => "the failure would be reported".to_owned(),
+        ("", None) => "the message comes again when its visibility timeout expires".to_owned(),
+        ("", Some(seconds)) => format!("the message comes again in {seconds} s"),
+        (arn, _) => format!("the message moved to the dead-letter queue `{arn}`"),
+    };
+    let json = Record::new().text("DeadLetterQueueArn", &response.dead_letter_queue_arn);
+    Ok(CliOutcome::changed(text, json, response.control_index).with_warnings(&response.warnings))
 }

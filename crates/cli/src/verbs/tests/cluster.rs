@@ -327,8 +327,11 @@ answers! { Queues {
     list_queues(ListQueuesRequest) -> ListQueuesResponse = |it| {
         let (queues, next_page_token) = page(&it.page_token, queue);
         let counts = vec![QueueCounts { visible_message_count: Some(3), in_flight_message_count: Some(0), oldest_message_age_seconds: Some(40), ..Default::default() }; queues.len()];
-        Ok(ListQueuesResponse { queues, counts, next_page_token })
+        Ok(ListQueuesResponse { queues, counts, statuses: Vec::new(), next_page_token })
     };
+    fail_message(FailMessageRequest) -> FailMessageResponse = |_| Err(Status::unimplemented("tested with a daemon"));
+    peek_messages(PeekMessagesRequest) -> PeekMessagesResponse = |_| Err(Status::unimplemented("tested with a daemon"));
+    describe_queue_status(DescribeQueueStatusRequest) -> DescribeQueueStatusResponse = |_| Err(Status::unimplemented("tested with a daemon"));
     receive_message(ReceiveMessageRequest) -> ReceiveMessageResponse = |_| with!(ReceiveMessageResponse);
     delete_message(DeleteMessageRequest) -> DeleteMessageResponse = |it| {
         if it.receipt_handles.iter().any(|handle| handle == "lost") {

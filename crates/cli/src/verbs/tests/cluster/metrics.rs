@@ -22,6 +22,7 @@ answers! { Metrics:
         let (metrics, next_page_token) = page(&it.page_token, |name| MetricDescription { metric_name: name.into(), unit: "Count".into(), levels: vec!["account".into(), "bus".into()], ..Default::default() });
         Ok(ListMetricsResponse { metrics, next_page_token })
     };
+    get_metric_totals(GetMetricTotalsRequest) -> GetMetricTotalsResponse = |_| with!(GetMetricTotalsResponse);
     get_metric_data(GetMetricDataRequest) -> GetMetricDataResponse = |it| {
         let results = it.metric_names.iter().map(|name| result(name)).collect();
         let notes = vec!["the counts of node 3 are missing: it did not answer within 5 seconds".to_owned()];
