@@ -2,6 +2,10 @@
 //!
 //! One daemon on loopback has one bus, on which each rule has a target and has delivered an event. Each page is loaded
 //! on a new connection. `BASCULE_BENCH_RULES` sets the number of rules (default 100,000).
+//!
+//! With the argument `open`, it measures what open consoles cost instead.
+
+mod open_consoles;
 
 use std::io::{self, Write};
 use std::time::Instant;
@@ -48,6 +52,9 @@ async fn create_rules(client: &Client, rules: u32) -> Outcome {
 
 #[tokio::main]
 async fn main() -> Outcome {
+    if std::env::args().any(|word| word == "open") {
+        return Box::pin(open_consoles::run()).await;
+    }
     let rules =
         std::env::var("BASCULE_BENCH_RULES").map_or(Ok(RULES), |text| text.parse()).context("BASCULE_BENCH_RULES")?;
     let daemon = Daemon::start(&Options::default().set("limits.principal_calls_per_second=100000"))?;

@@ -2,6 +2,7 @@
 
 Arguments: the name of the scene, a one-time link, and pages to start from besides the overview.
 `tests/tests/console/chromium.rs` runs it. If BASCULE_SCREENSHOTS names a folder, each screen is saved there.
+The scene `updates` runs the checks of `live.py` instead, and `picture` saves one page as the file BASCULE_PICTURE.
 """
 
 import os
@@ -14,8 +15,10 @@ from urllib.parse import parse_qsl, urlsplit
 
 from playwright.sync_api import ConsoleMessage, Page, Request, ViewportSize, expect, sync_playwright
 
+from live import Live
+
 AXE = (Path(sys.prefix) / "axe.min.js").read_text()
-CONTROLS = "a[href], button, input:not([type=hidden]), select, textarea, summary"
+CONTROLS = "a[href], button, input:not([type=hidden]), select, textarea, summary, [tabindex='0']"
 WIDE: ViewportSize = {"width": 1280, "height": 800}
 NARROW: ViewportSize = {"width": 390, "height": 844}
 # Chromium must reach nothing but the console.
@@ -25,6 +28,15 @@ WATCH_FOCUS = """() => {
     window.focused = new Set();
     addEventListener("focusin", ({target}) => getComputedStyle(target).outlineStyle != "none" && focused.add(target));
 }"""
+# Updates the page once, and pauses it again.
+UPDATE_ONCE = """() => new Promise((resolve, reject) => {
+    const button = document.querySelector("#updates button");
+    if (!button) return resolve();
+    document.addEventListener("updated", () => resolve(button.click()), {once: true});
+    const problem = document.getElementById("updates-problem");
+    new MutationObserver(() => reject(new Error(problem.textContent))).observe(problem, {childList: true});
+    button.click();
+})"""
 
 
 def kind(url: str) -> str:
@@ -49,7 +61,8 @@ class Check:
     def on_message(self, message: ConsoleMessage) -> None:
         # Chromium logs the status of a page that is refused as a whole. Violations of the CSP are errors here too.
         is_refusal = self.scene == "few-rights" and "the server responded with a status of 403" in message.text
-        if message.type in ("error", "warning") and not is_refusal:
+        is_staged = self.scene == "updates" and "net::ERR_FAILED" in message.text
+        if message.type in ("error", "warning") and not is_refusal and not is_staged:
             self.report(f"console: {message.text}")
 
     def on_request(self, request: Request) -> None:
@@ -93,10 +106,25 @@ class Check:
                 starts = ["" if start == url else start for start in starts]
                 seen.add(kind(url))
                 self.page.goto(self.origin + self.session_path + url)
+                self.page.evaluate(UPDATE_ONCE)
                 self.look(name)
                 self.tab_through()
                 waiting += self.page.eval_on_selector_all("a", "all => all.map(it => it.getAttribute('href'))")
         print(f"{self.scene}: {len(seen)} kinds of screens")
+
+    def use_the_narrow_menu(self) -> None:
+        page = self.page
+        page.set_viewport_size(NARROW)
+        page.goto(f"{self.origin}{self.session_path}/buses")
+        link = page.get_by_role("navigation", name="Main").get_by_role("link", name="Cluster")
+        expect(link).to_be_hidden()
+        page.get_by_role("button", name="Menu").click()
+        expect(page.get_by_role("button", name="Log out")).to_be_in_viewport()
+        if folder := os.environ.get("BASCULE_SCREENSHOTS"):
+            page.screenshot(path=Path(folder, f"{self.scene}-menu-narrow.png"))
+        link.click()
+        expect(page.locator("h1")).to_have_text("Cluster")
+        page.set_viewport_size(WIDE)
 
     def follow_links_from_elsewhere(self) -> None:
         for path in ("", "/s/of-a-colleague"):
@@ -129,19 +157,24 @@ class Check:
         expect(page.locator("#preview")).to_contain_text(re.compile("will be saved.*:jobs"))
         self.look("picked")
 
-    def peek(self) -> None:
-        self.page.goto(f"{self.origin}{self.session_path}/do/peek-queue?name=jobs")
-        self.page.get_by_role("button", name="Confirm").click()
-        expect(self.page.locator("#preview")).to_contain_text("returned all unread")
-        self.page.wait_for_load_state()
-        self.look("peeked")
+    def look_at_all(self, starts: list[str]) -> None:
+        # A page must hold still while it is examined. The pause lasts for the tab.
+        self.page.get_by_role("button", name="Pause updates").click()
+        self.follow_links_from_elsewhere()
+        self.use_the_narrow_menu()
+        self.crawl(starts)
+        if self.scene == "one":
+            self.edit_a_rule_by_keyboard()
+        if self.scene in ("one", "many-managed"):
+            self.pick_a_target()
 
 
 def main(scene: str, link: str, *starts: str) -> None:
     expect.set_options(timeout=30_000)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"), args=FLAGS)
-        check = Check(browser.new_page(viewport=WIDE), scene, link.partition("/login")[0])
+        context = browser.new_context(viewport=WIDE, device_scale_factor=1.5 if scene == "picture" else 1)
+        check = Check(context.new_page(), scene, link.partition("/login")[0])
         check.page.goto(check.origin)
         check.look("login")
         check.page.goto(link)
@@ -150,13 +183,13 @@ def main(scene: str, link: str, *starts: str) -> None:
         expect(check.page.locator("h1")).to_have_text("Overview")
         check.page.wait_for_load_state()
         check.session_path = urlsplit(check.page.url).path.removesuffix("/")
-        check.follow_links_from_elsewhere()
-        check.crawl(list(starts))
-        if scene == "one":
-            check.edit_a_rule_by_keyboard()
-        if scene in ("one", "many-managed"):
-            check.pick_a_target()
-            check.peek()
+        if scene == "updates":
+            Live(check.page, check.origin + check.session_path).check_all()
+        elif scene == "picture":
+            check.page.goto(check.origin + check.session_path + starts[0])
+            check.page.screenshot(path=os.environ["BASCULE_PICTURE"])
+        else:
+            check.look_at_all(list(starts))
     sys.exit("\n".join(check.problems) or 0)
 
 

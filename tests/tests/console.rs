@@ -6,10 +6,15 @@
 
 mod actions;
 mod chromium;
+mod controls;
 mod failover;
 mod failures;
 mod login;
 mod managing;
+mod map;
 mod pages;
 mod pipes;
+mod queues;
 mod samples;
+mod shop;
+mod updates;

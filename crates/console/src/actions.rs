@@ -14,7 +14,6 @@ mod discard;
 mod events;
 mod form;
 mod pattern_trial;
-mod peek;
 mod pipes;
 pub(crate) mod prerequisites;
 mod put_event;
@@ -60,13 +59,11 @@ struct Change {
     inputs: Option<Html>,
     /// More about what would happen.
     details: Option<Html>,
-    /// Whether the confirmation leads to this page again, because `details` are what the user wants.
-    stays: bool,
 }
 
 impl Change {
     fn new(title: String, command: String, result: Result<String, Refusal>, back: String) -> Self {
-        Self { title, command, result, back, inputs: None, details: None, stays: false }
+        Self { title, command, result, back, inputs: None, details: None }
     }
 
     fn with_inputs(self, inputs: Html) -> Self {
@@ -120,7 +117,6 @@ fn run<'a>(visit: &'a Visit<'a>, name: &str, dry_run: bool) -> PortFuture<'a, Re
         "release" => Box::pin(events::redrive(visit, true, dry_run)),
         "discard" => Box::pin(discard::discard(visit, dry_run)),
         "put-queue" => Box::pin(queues::put(visit, dry_run)),
-        "peek-queue" => Box::pin(peek::peek(visit, dry_run)),
         "send-message" => Box::pin(queues::send(visit, dry_run)),
         "purge-queue" => Box::pin(queues::purge(visit, dry_run)),
         "move-messages" => Box::pin(queues::start_move(visit, dry_run)),
@@ -153,17 +149,14 @@ pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
     let request = visit.request;
     let confirmed = confirmation::take(visit);
     let is_confirmed = matches!(confirmed, Ok(true));
-    let change = run(visit, request.path.trim_start_matches(PATH_PREFIX), !is_confirmed).await?;
-    if let (true, Ok(result)) = (is_confirmed && !change.stays, &change.result) {
+    let name = request.path.trim_start_matches(PATH_PREFIX);
+    let change = run(visit, name, !is_confirmed).await?;
+    if let (true, Ok(result)) = (is_confirmed, &change.result) {
         *visit.session.result.lock() = Some(html! { p { (parts::prose(result)) } (parts::command(&change.command)) });
         return Ok(Answer::Redirect(change.back));
     }
     let here = url(request.path, &request.query.pairs().collect::<Vec<_>>());
-    let (heading, confirm) = match (is_confirmed, &change.result) {
-        (false, _) => ("What will happen", "Confirm"),
-        (true, Ok(_)) => ("Result", "Repeat"),
-        (true, Err(_)) => ("It failed", "Confirm"),
-    };
+    let heading = if is_confirmed { "It failed" } else { "What will happen" };
     let body = html! {
         @if let Err(refusal) = &confirmed { (parts::refusal(refusal)) }
         form.change method="post" action=(here) hx-post=(here) hx-trigger="input delay:300ms" hx-sync="this:replace"
@@ -189,7 +182,7 @@ pub(crate) async fn answer(visit: &Visit<'_>) -> Result<Answer, Refusal> {
                 // It comes first, so that Enter in a field changes nothing.
                 @if change.inputs.is_some() { button { "Check" } }
                 @if change.inputs.is_some() || change.result.is_ok() || is_confirmed {
-                    button.primary name="confirm" value="yes" { (confirm) }
+                    button.primary.danger[links::is_destructive(name)] name="confirm" value="yes" { "Confirm" }
                 }
                 (parts::button("Back", &change.back))
             }

@@ -10,3 +10,4 @@ pub(crate) mod layout;
 pub(crate) mod links;
 pub(crate) mod parts;
 pub(crate) mod plot;
+pub(crate) mod resources;

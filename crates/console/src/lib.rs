@@ -4,11 +4,13 @@
 //! Out: API calls with the credentials of the browser's login; HTML.
 //! Never: a page or an action that bypasses the API, or loading anything from another site.
 //!
-//! `maud` checks the markup when it is compiled, and escapes by default. Plots are SVG. There are two scripts in
-//! `assets`: htmx (0BSD) repeats an action's dry run while the user types, and `session.js` leads bookmarks into the
-//! session. Everything else works without scripts, and nothing needs a JavaScript build.
+//! `maud` checks the markup when it is compiled, and escapes by default. Plots are SVG. The scripts are in `assets`:
+//! htmx (0BSD) repeats an action's dry run while the user types, `updates.js` keeps pages up to date, `plots.js` shows
+//! values under the pointer, and `session.js` leads bookmarks into the session. Everything else works without scripts,
+//! and nothing needs a JavaScript build.
 
 mod actions;
+mod addresses;
 mod html;
 mod limits;
 mod login;
@@ -17,10 +19,12 @@ mod oidc_login;
 mod pages;
 mod params;
 mod responses;
+mod rights;
 mod session_path;
 mod sessions;
 mod site;
 mod tickets;
+mod updates;
 mod visit;
 
 use std::sync::Arc;

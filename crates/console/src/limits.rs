@@ -14,6 +14,24 @@ pub(crate) const DEAD_LETTERS_LIMIT_CALLS: usize = 10;
 pub(crate) const ACTION_LIMIT_MS: u64 = 20_000;
 /// Forms of one session that can still be confirmed.
 pub(crate) const OPEN_FORMS_LIMIT_COUNT: usize = 256;
+/// The shortest time between two updates of a page. `assets/updates.js` waits longer for idle users and slow pages.
+pub(crate) const UPDATE_INTERVAL_SECONDS: u32 = 5;
+/// The same after a call has failed. Such a call gets an audit record each time.
+pub(crate) const FAILED_UPDATE_INTERVAL_SECONDS: u32 = 30;
+/// How long the updates of a page are only counted in the audit log, before one gets full records again.
+pub(crate) const REPEATS_LIMIT_MS: u64 = 15 * 60_000;
+/// Pages whose loads a session remembers. The next update of any other page counts as a new load.
+pub(crate) const LOADS_LIMIT_PAGES: usize = 32;
+/// Denied calls that are remembered for one page. After that, a denial stops all updates of its operation.
+pub(crate) const PAGE_DENIALS_LIMIT_COUNT: usize = 64;
+/// Denied calls that are remembered for all pages of a session.
+pub(crate) const DENIALS_LIMIT_COUNT: usize = 256;
+/// How long a change of the user's policies can take to hide or show a button on a newly loaded page.
+pub(crate) const RIGHTS_LIMIT_MS: u64 = 60_000;
+/// Actions that one policy simulation takes.
+pub(crate) const SIMULATED_LIMIT_ACTIONS: usize = 32;
+/// Statements at which a policy simulation cuts its results.
+pub(crate) const SIMULATED_LIMIT_STATEMENTS: usize = 2_048;
 /// Targets of a rule that is copied. One call stores them all.
 pub(crate) const COPY_LIMIT_TARGETS: usize = 10;
 /// Levels of JSON that are indented. Otherwise deep nesting would multiply a payload's size.

@@ -11,7 +11,7 @@ pub(crate) type Response = http::Response<Bytes>;
 
 pub(crate) const STYLE_PATH: &str = "/assets/console.css";
 pub(crate) const SCRIPT_PATH: &str = "/assets/htmx.js";
-pub(crate) const SESSION_SCRIPT_PATH: &str = "/assets/session.js";
+pub(crate) const OWN_SCRIPT_PATH: &str = "/assets/console.js";
 
 const HEADERS: [(&str, &str); 6] = [
     (
@@ -43,9 +43,16 @@ pub(crate) fn html(status: StatusCode, document: Html) -> Response {
 
 pub(crate) fn asset(path: &str) -> Option<Response> {
     let (content_type, text) = match path {
-        STYLE_PATH => ("text/css", include_str!("../assets/console.css")),
+        STYLE_PATH => ("text/css", concat!(include_str!("../assets/console.css"), include_str!("../assets/flow.css"))),
         SCRIPT_PATH => ("text/javascript", include_str!("../assets/htmx-2.0.11.min.js")),
-        SESSION_SCRIPT_PATH => ("text/javascript", include_str!("../assets/session.js")),
+        OWN_SCRIPT_PATH => (
+            "text/javascript",
+            concat!(
+                include_str!("../assets/session.js"),
+                include_str!("../assets/updates.js"),
+                include_str!("../assets/plots.js")
+            ),
+        ),
         _ => return None,
     };
     Some(response(StatusCode::OK, content_type, Bytes::from_static(text.as_bytes())))

@@ -25,8 +25,10 @@ use bascule_model::shares::Accounts;
 
 use crate::actions::confirmation::OpenForms;
 use crate::limits::COOKIE_LIMIT_BYTES;
+use crate::rights::Rights;
 use crate::session_path::SessionPath;
 use crate::tickets::{Certificate, Ticket};
+use crate::updates::Loads;
 
 /// The name and attributes of a cookie.
 pub(crate) struct Cookie {
@@ -87,6 +89,8 @@ pub(crate) struct Session {
     pub(crate) form_token: Secret,
     pub(crate) path: SessionPath,
     pub(crate) open_forms: Mutex<OpenForms>,
+    pub(crate) loads: Mutex<Loads>,
+    pub(crate) rights: Mutex<Rights>,
     /// The result of the last action, which the next page shows.
     pub(crate) result: Mutex<Option<Html>>,
 }
@@ -138,6 +142,8 @@ impl Sessions {
             form_token,
             path,
             open_forms: Mutex::new(OpenForms::new(&random_token(&*self.entropy)?)),
+            loads: Mutex::default(),
+            rights: Mutex::default(),
             result: Mutex::default(),
         });
         let owner = (session.account, accounts);

@@ -26,7 +26,7 @@ use crate::responses::{self, Response};
 use crate::sessions::{Session, Sessions};
 use crate::tickets::Tickets;
 use crate::visit::Visit;
-use crate::{Options, pages, session_path};
+use crate::{Options, pages, rights, session_path};
 
 pub(crate) struct Console {
     pub(crate) api: Arc<SignedApi>,
@@ -82,7 +82,7 @@ fn parse<'a>(client: &'a ClientInfo, request: &'a Request<Bytes>, url: &str) -> 
         _ => return Err(invalid("The console answers only GET and POST.")),
     };
     let query = Params::parse(request.uri().query().unwrap_or_default().as_bytes())?;
-    let browser = Browser { client, user_agent: header("user-agent").unwrap_or_default() };
+    let browser = Browser { client, user_agent: header("user-agent").unwrap_or_default(), is_repeat: false };
     let (session_path, path) = session_path::split(request.uri().path());
     Ok(Parsed { browser, headers: request.headers(), session_path, path, query, form })
 }
@@ -155,15 +155,19 @@ impl Console {
             (_, path) if path.starts_with(actions::PATH_PREFIX) => actions::answer(&visit).await,
             _ => pages::page(&visit).await.map(Answer::Page),
         };
+        let (status, mut page) = match answer {
+            Ok(Answer::Redirect(location)) => return responses::redirect(&session.path.url(&location)),
+            Ok(Answer::Page(page)) => (StatusCode::OK, page),
+            Err(refusal) => (responses::status_of(refusal.reason), Page::error(&refusal)),
+        };
+        page.body = Box::pin(rights::hide_forbidden(&visit, page.body)).await;
         if let Some(refusal) = visit.login_error().await {
             return self.log_out(request, &session.identity, Some(&refusal)).await;
         }
-        match answer {
-            Ok(Answer::Redirect(location)) => responses::redirect(&session.path.url(&location)),
-            Ok(Answer::Page(page)) => responses::html(StatusCode::OK, layout::document(&visit, &page)),
-            Err(refusal) => {
-                responses::html(responses::status_of(refusal.reason), layout::document(&visit, &Page::error(&refusal)))
-            }
+        page.has_updates &= request.form.is_none() && !request.path.starts_with(actions::PATH_PREFIX);
+        if page.has_updates {
+            visit.expect_updates();
         }
+        responses::html(status, layout::document(&visit, status, &page))
     }
 }

@@ -3,18 +3,21 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use maud::{Html, html};
+use parking_lot::Mutex;
 
+use bascule_api::fields;
 use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_ingress::signed::ApiRequest;
+use bascule_ingress::signed::{ApiRequest, Browser};
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::{BootMillis, Millis};
 
-use crate::limits::ACTION_LIMIT_MS;
+use crate::limits::{ACTION_LIMIT_MS, FAILED_UPDATE_INTERVAL_SECONDS, UPDATE_INTERVAL_SECONDS};
 use crate::params::{invalid, url};
 use crate::sessions::Session;
 use crate::site::{Console, Parsed};
+use crate::updates::{Call, Load, UPDATE_HEADER};
 
 const PAGE_TOKEN: &str = "page";
 
@@ -23,31 +26,92 @@ pub(crate) struct Visit<'a> {
     pub(crate) request: &'a Parsed<'a>,
     pub(crate) session: &'a Session,
     pub(crate) now: Millis,
-    began: BootMillis,
+    pub(crate) began: BootMillis,
+    /// What earlier visits have met, if this one updates their page.
+    earlier: Option<Load>,
+    /// The same, with what this visit meets.
+    load: Mutex<Load>,
     was_refused: AtomicBool,
+    /// A call has failed in a way that the next update will try again.
+    has_failed: AtomicBool,
 }
 
 impl<'a> Visit<'a> {
     pub(crate) fn new(console: &'a Console, request: &'a Parsed<'a>, session: &'a Session) -> Self {
+        let (began, is_asked) = (console.clock.boot(), is_asking_for_update(request));
+        let earlier = is_asked.then(|| session.loads.lock().resume(&own_url(request), began)).flatten();
+        let load = Mutex::new(earlier.clone().unwrap_or_else(|| Load::new(began)));
         Self {
             console,
             request,
             session,
             now: console.clock.wall(),
-            began: console.clock.boot(),
+            began,
+            earlier,
+            load,
             was_refused: AtomicBool::new(false),
+            has_failed: AtomicBool::new(false),
         }
     }
 
-    /// Calls the API with the rights of the login.
+    /// Whether the browser already shows this page. It then keeps each element that has an id and the attribute
+    /// `data-keep`, so the page can leave those empty and skip their calls.
+    pub(crate) fn is_update(&self) -> bool {
+        is_asking_for_update(self.request)
+    }
+
+    pub(crate) fn update_interval_seconds(&self) -> u32 {
+        if self.has_failed.load(Ordering::Relaxed) { FAILED_UPDATE_INTERVAL_SECONDS } else { UPDATE_INTERVAL_SECONDS }
+    }
+
+    /// Whether this is an update, and no earlier visit of the page was denied a call of this type.
+    pub(crate) fn was_never_denied<Q: ApiRequest>(&self) -> bool {
+        self.earlier.as_ref().is_some_and(|load| !load.has_denials(Q::OPERATION.name()))
+    }
+
+    /// Lets later updates of this page build on this visit.
+    pub(crate) fn expect_updates(&self) {
+        let load = self.load.lock().clone();
+        self.session.loads.lock().keep(&own_url(self.request), load);
+    }
+
+    /// Calls the API with the rights of the login. An update may read stale data, and repeats no call that was denied.
     pub(crate) fn call<Q: ApiRequest>(&self, request: Q) -> PortFuture<'_, Result<Q::Response, Refusal>> {
         Box::pin(async move {
-            let result = self.console.api.call_for_browser(self.request.browser, &self.session.login, request).await;
-            let is_about_caller =
-                |reason| matches!(reason, Reason::Unauthenticated | Reason::CredentialsExpired | Reason::AccessDenied);
-            self.was_refused.fetch_or(result.as_ref().is_err_and(|it| is_about_caller(it.reason)), Ordering::Relaxed);
+            let call = Call {
+                operation: Q::OPERATION.name(),
+                message_name: Q::full_name(),
+                encoded: fields::encode(&request),
+            };
+            let browser = self.before(&call)?;
+            let stale = self.earlier.as_ref().and_then(|_| fields::decode(&call.allowing_stale()?).ok());
+            let result =
+                self.console.api.call_for_browser::<Q>(browser, &self.session.login, stale.unwrap_or(request)).await;
+            self.after(&call, result.as_ref().err());
             result
         })
+    }
+
+    fn before(&self, call: &Call) -> Result<Browser<'a>, Refusal> {
+        if let Some(refusal) = self.earlier.as_ref().and_then(|load| load.denial(call)) {
+            // If the page makes no other call, only `login_error` can notice that the login has ended.
+            self.was_refused.store(true, Ordering::Relaxed);
+            return Err(refusal);
+        }
+        let is_repeat = self.earlier.as_ref().is_some_and(|load| load.is_recorded(call.operation));
+        Ok(Browser { is_repeat, ..self.request.browser })
+    }
+
+    fn after(&self, call: &Call, refusal: Option<&Refusal>) {
+        let Some(refusal) = refusal else { return self.load.lock().note_success(call.operation) };
+        if matches!(refusal.reason, Reason::Unauthenticated | Reason::CredentialsExpired | Reason::AccessDenied) {
+            self.was_refused.store(true, Ordering::Relaxed);
+        }
+        if refusal.reason == Reason::AccessDenied {
+            self.load.lock().note_denial(call, refusal);
+        } else {
+            self.has_failed.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Finds out whether calls were refused because the login is no longer valid.
@@ -71,6 +135,17 @@ impl<'a> Visit<'a> {
         let current =
             self.console.api.view().ok().and_then(|view| Some(view.cluster.as_ref()?.scope.region().to_owned()));
         current.unwrap_or_else(|| self.console.region.clone())
+    }
+
+    /// An ARN in the user's region and account, by which others are told to be near or far.
+    pub(crate) fn home_arn(&self) -> String {
+        format!("arn:::{}:{}:", self.region(), self.session.identity.account)
+    }
+
+    /// Whether the user is in the account that operates the cluster. No other account can change the cluster.
+    pub(crate) fn is_operator_account(&self) -> bool {
+        let operator = self.console.api.view().ok().and_then(|view| Some(view.cluster.as_ref()?.scope.account()));
+        operator.is_none_or(|account| account == self.session.account)
     }
 
     /// A field of the query; empty if there is none.
@@ -108,6 +183,14 @@ impl<'a> Visit<'a> {
             }
         }
     }
+}
+
+fn is_asking_for_update(request: &Parsed<'_>) -> bool {
+    request.form.is_none() && request.headers.contains_key(UPDATE_HEADER)
+}
+
+fn own_url(request: &Parsed<'_>) -> String {
+    url(request.path, &request.query.pairs().collect::<Vec<_>>())
 }
 
 /// Reads a time that a person has typed. Empty text means none.

@@ -16,8 +16,11 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::actions::CONSOLE_ON;
 use super::samples::{self, TARGET};
+use super::shop::Shop;
 
 const PYTHON: &str = "BASCULE_BROWSER_PYTHON";
+/// Names the file for the picture of the README.
+const PICTURE: &str = "BASCULE_PICTURE";
 const ROWS: usize = 10_000;
 const SHOP_PAGES: [&str; 3] = ["/bus?bus=shop", "/events?bus=shop", "/dead-letters?bus=shop"];
 /// Links do not lead here without the right to list, or without rows.
@@ -47,7 +50,8 @@ fn is_skipped(scene: &str) -> Outcome<bool> {
 async fn check(scene: &str, client: &Client, pages: &[&str]) -> Outcome {
     let mut command = Command::new(std::env::var(PYTHON)?);
     command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("browser/check.py"));
-    let output = command.args([scene, &link_for(client).await?]).args(pages).output()?;
+    command.args([scene, &link_for(client).await?]).args(pages).env("PYTHONDONTWRITEBYTECODE", "1");
+    let output = tokio::task::spawn_blocking(move || command.output()).await??;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));
     Ok(())
 }
@@ -68,6 +72,30 @@ async fn no_rows_then_one_row_then_few_rights() -> Outcome {
     check("one", principals.operator(), &pages).await?;
     let few = document(&[("Allow", "bascule:CreateConsoleLink", "*"), ("Allow", "events:List*", "*")]);
     check("few-rights", &principals.user("ada", &few).await?, &pages).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn live_data() -> Outcome {
+    if is_skipped("live_data")? {
+        return Ok(());
+    }
+    let daemon = Daemon::start(&Options::small())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (shop, client) = (Shop::open(&daemon, &principals).await?, principals.operator());
+    let look = async {
+        let browser = Browser::of(client).await?;
+        let is_full = async || Ok(browser.get("/events").await?.link("Next page").ok());
+        wait::until_every(wait::LONG_PAUSE * 10, "the events fill a page", WAIT_TIMEOUT * 2, is_full).await?;
+        check("updates", client, &[]).await?;
+        check("live", client, &["/?range=10m", "/queue?name=invoices", "/target?rule=ship-parcels&target=carrier"])
+            .await?;
+        // By now the rates are steady.
+        if std::env::var_os(PICTURE).is_some() { check("picture", client, &["/map"]).await } else { Ok(()) }
+    };
+    tokio::select! {
+        failed = Box::pin(shop.run()) => failed,
+        checked = Box::pin(look) => checked,
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

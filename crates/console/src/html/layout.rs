@@ -1,36 +1,51 @@
 //! The frame around every page.
 
+use http::StatusCode;
 use maud::{DOCTYPE, Html, html};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 
 use crate::html::parts;
-use crate::responses::{SCRIPT_PATH, SESSION_SCRIPT_PATH, STYLE_PATH};
+use crate::responses::{OWN_SCRIPT_PATH, SCRIPT_PATH, STYLE_PATH, status_of};
 use crate::visit::Visit;
 
 /// The field of every form that proves where the form is from.
 pub(crate) const FORM_TOKEN: &str = "form_token";
 
-/// Each entry has its label, its path, and the paths of the pages below it.
-const MENU: [(&str, &str, &[&str]); 17] = [
-    ("Overview", "/", &[]),
-    ("Buses and rules", "/buses", &["/bus", "/rule", "/target"]),
-    ("Events", "/events", &["/event"]),
-    ("Dead letters", "/dead-letters", &[]),
-    ("Queues", "/queues", &["/queue"]),
-    ("Schedules", "/schedules", &["/schedule", "/failed-runs"]),
-    ("Pipes", "/pipes", &["/pipe"]),
-    ("Destinations", "/destinations", &["/destination"]),
-    ("Webhook sources", "/webhooks", &["/webhook"]),
-    ("Archives", "/archives", &[]),
-    ("Schemas", "/schemas", &["/schema"]),
-    ("Validators", "/validators", &["/validator", "/quarantine"]),
-    ("Access", "/access", &["/findings"]),
-    ("Encryption keys", "/keys", &[]),
-    ("Quotas", "/quotas", &[]),
-    ("Audit log", "/audit", &[]),
-    ("Cluster", "/cluster", &[]),
+/// The label of an entry, its path, and the paths of the pages below it.
+type Entry = (&'static str, &'static str, &'static [&'static str]);
+
+const MENU: [(&str, &[Entry]); 6] = [
+    ("", &[("Overview", "/", &[]), ("Map", "/map", &[])]),
+    (
+        "Routing",
+        &[
+            ("Buses and rules", "/buses", &["/bus", "/rule", "/target"]),
+            ("Events", "/events", &["/event"]),
+            ("Queues", "/queues", &["/queue"]),
+            ("Dead letters", "/dead-letters", &[]),
+            ("Archives", "/archives", &[]),
+        ],
+    ),
+    (
+        "Integrations",
+        &[
+            ("Schedules", "/schedules", &["/schedule", "/failed-runs"]),
+            ("Pipes", "/pipes", &["/pipe"]),
+            ("Webhook sources", "/webhooks", &["/webhook"]),
+            ("Destinations", "/destinations", &["/destination"]),
+        ],
+    ),
+    (
+        "Contracts",
+        &[("Schemas", "/schemas", &["/schema"]), ("Validators", "/validators", &["/validator", "/quarantine"])],
+    ),
+    (
+        "Security",
+        &[("Access", "/access", &["/findings"]), ("Encryption keys", "/keys", &[]), ("Audit log", "/audit", &[])],
+    ),
+    ("Operations", &[("Quotas", "/quotas", &[]), ("Cluster", "/cluster", &[])]),
 ];
 
 /// Keeps htmx from evaluating text, adding styles and storing pages, and lets it show error pages.
@@ -41,12 +56,19 @@ pub(crate) struct Page {
     title: String,
     /// The labels and URLs of the pages above it.
     parents: Vec<(String, String)>,
-    body: Html,
+    pub(crate) body: Html,
+    pub(crate) has_updates: bool,
 }
 
 impl Page {
     pub(crate) fn new(title: impl Into<String>, body: Html) -> Self {
-        Self { title: title.into(), parents: Vec::new(), body }
+        Self { title: title.into(), parents: Vec::new(), body, has_updates: true }
+    }
+
+    /// For a page that is too costly to load again and again, or whose every reading must have its own audit record.
+    pub(crate) const fn without_updates(mut self) -> Self {
+        self.has_updates = false;
+        self
     }
 
     pub(crate) fn below(mut self, label: impl Into<String>, url: String) -> Self {
@@ -60,7 +82,9 @@ impl Page {
             Reason::ResourceNotFound | Reason::OperationUnknown => "Not found",
             _ => "The page cannot be shown",
         };
-        Self::new(title, html! { #preview { (parts::refusal(refusal)) } })
+        // The other errors stay until the user does something, and each attempt would add an audit record.
+        let has_updates = status_of(refusal.reason).is_server_error();
+        Self { has_updates, ..Self::new(title, html! { #preview { (parts::refusal(refusal)) } }) }
     }
 }
 
@@ -75,7 +99,7 @@ fn frame(title: &str, region: &str, body: &Html) -> Html {
                 title { (title.replace('`', "")) " · Bascule " (region) }
                 link rel="icon" href="data:,";
                 link rel="stylesheet" href=(STYLE_PATH);
-                script defer src=(SESSION_SCRIPT_PATH) {}
+                script defer src=(OWN_SCRIPT_PATH) {}
                 script defer src=(SCRIPT_PATH) {}
             }
             body { (body) }
@@ -91,39 +115,65 @@ pub(crate) fn form_token(visit: &Visit<'_>) -> Html {
     html! { input type="hidden" name=(FORM_TOKEN) value=(visit.session.form_token.reveal()); }
 }
 
-pub(crate) fn document(visit: &Visit<'_>, page: &Page) -> Html {
+/// On a narrow screen, the menu is a popover, which needs no script.
+fn header(visit: &Visit<'_>) -> Html {
     let (identity, path) = (&visit.session.identity, visit.request.path);
-    // Only pages that are loaded whole show it.
-    let result = visit.request.form.is_none().then(|| visit.session.result.lock().take()).flatten();
-    let body = html! {
-        a.skip href="#content" { "Skip to content" }
+    html! {
         header data-session="valid" {
             p.brand { "Bascule " span.muted { (visit.region()) } }
-            nav aria-label="Main" {
-                @for (label, url, below) in MENU {
-                    a href=(url) aria-current=[(url == path || below.contains(&path)).then_some("page")] { (label) }
-                }
-            }
-            form.user method="post" action="/logout" {
-                p {
-                    (identity.arn.rsplit(':').next().unwrap_or_default()) br; span.muted {
-                        "Account " (identity.account)
+            button.opener type="button" popovertarget="menu" { "Menu" }
+            #menu popover {
+                nav aria-label="Main" {
+                    @for (heading, entries) in MENU {
+                        div role="group" aria-label=[Some(heading).filter(|it| !it.is_empty())] {
+                            @if !heading.is_empty() { p aria-hidden="true" { (heading) } }
+                            @for (label, url, below) in entries {
+                                a href=(url) aria-current=[(*url == path || below.contains(&path)).then_some("page")] {
+                                    (label)
+                                }
+                            }
+                        }
                     }
                 }
-                (form_token(visit))
-                button { "Log out" }
-            }
-        }
-        main #content tabindex="-1" {
-            @if let Some(result) = result { .notice.good role="status" { (result) } }
-            @if !page.parents.is_empty() {
-                nav.parents aria-label="Pages above" {
-                    @for (label, url) in &page.parents { a href=(url) { (label) } " / " }
+                form.user method="post" action="/logout" {
+                    p {
+                        (identity.arn.rsplit(':').next().unwrap_or_default()) br;
+                        span.muted { "Account " (identity.account) }
+                    }
+                    (form_token(visit))
+                    button { "Log out" }
                 }
             }
-            h1 { (parts::prose(&page.title)) }
-            (page.body)
-            p.muted.loaded { "Loaded at " (visit.now.rfc3339_seconds()) ". All times are UTC." }
+        }
+    }
+}
+
+pub(crate) fn document(visit: &Visit<'_>, status: StatusCode, page: &Page) -> Html {
+    // Only pages that are loaded whole show it.
+    let is_whole = visit.request.form.is_none() && !visit.is_update();
+    let result = is_whole.then(|| visit.session.result.lock().take()).flatten();
+    let body = html! {
+        a.skip href="#content" { "Skip to content" }
+        (header(visit))
+        main #content tabindex="-1" {
+            @if let Some(result) = result { .notice.good role="status" { (result) } }
+            @if page.has_updates {
+                // The script shows the control and writes its texts.
+                #updates hidden data-seconds=(visit.update_interval_seconds()) { span {} button type="button" {} }
+                p #updates-problem .notice.warning role="alert" {}
+            }
+            #page data-status=(status.as_u16()) {
+                @if !page.parents.is_empty() {
+                    nav.parents aria-label="Pages above" {
+                        @for (label, url) in &page.parents { a href=(url) { (label) } " / " }
+                    }
+                }
+                h1 { (parts::prose(&page.title)) }
+                (page.body)
+                p.loaded.muted {
+                    "Loaded at " (parts::time(Some(&bascule_api::time::timestamp(visit.now)))) ". All times are UTC."
+                }
+            }
         }
     };
     frame(&page.title, &visit.region(), &visit.session.path.apply(body))

@@ -2,9 +2,8 @@
 
 use maud::{Html, html};
 
-use bascule_model::arn::Arn;
-
 use crate::actions::PATH_PREFIX;
+use crate::html::resources::{Kind, Resource};
 use crate::params::url;
 use crate::visit::Visit;
 
@@ -34,21 +33,13 @@ pub(crate) fn dead_letters(owner: &str, code: &str) -> String {
     }
 }
 
-/// A link to the page of `arn`, if it has one and is in the region and account of `user_arn`. Otherwise the ARN.
+/// The name in `arn`, with a link if it has a page and is in the region and account of `user_arn`.
 pub(crate) fn resource(user_arn: &str, arn: &str) -> Html {
-    let is_near = user_arn.split(':').skip(3).take(2).eq(arn.split(':').skip(3).take(2));
-    let parsed = Arn::parse("Arn", arn).ok().filter(|_| is_near);
-    let link = parsed.as_ref().and_then(|it| match (it.service(), it.resource().split_once('/')) {
-        ("sqs", None) => Some((it.resource(), named("/queue", it.resource()))),
-        ("events", Some(("event-bus", name))) => Some((name, bus(name))),
-        ("events", Some(("api-destination", rest))) => rest.split('/').next().map(|it| (it, named("/destination", it))),
-        ("schemas", Some(("schema", rest))) => {
-            let (registry, schema) = rest.split_once('/')?;
-            Some((rest, url("/schema", &[("registry", registry), ("schema", schema)])))
-        }
-        _ => None,
-    });
-    html! { @if let Some((name, url)) = link { a href=(url) { (name) } } @else { (arn) } }
+    match Resource::parse(user_arn, arn) {
+        Some(it) if it.kind == Kind::Other => it.with_kind(),
+        Some(it) => it.without_kind(),
+        None => html! { (arn) },
+    }
 }
 
 pub(crate) fn bus(bus: &str) -> String {
@@ -63,9 +54,20 @@ pub(crate) fn event(bus: &str, id: &str) -> String {
     url("/event", &[("bus", bus), ("event", id)])
 }
 
+/// Whether an action removes something for good, or gives up work that cannot be taken up again.
+pub(crate) fn is_destructive(action: &str) -> bool {
+    action.starts_with("delete-")
+        || matches!(action, "purge-queue" | "discard" | "give-up-head" | "cancel-replay" | "rotate-webhook")
+}
+
 /// A button that leads to the confirmation of an action.
 pub(crate) fn action(label: &str, name: &str, fields: &[(&str, &str)]) -> Html {
-    html! { a.button href=(url(&format!("{PATH_PREFIX}{name}"), fields)) { (label) } }
+    html! { a.button.danger[is_destructive(name)] href=(url(&format!("{PATH_PREFIX}{name}"), fields)) { (label) } }
+}
+
+/// The button for a test event, unless the bus takes only a partner's events.
+pub(crate) fn put_event(bus: &str) -> Html {
+    html! { @if !bus.contains("aws.partner/") { (action("Put a test event", "put-event", &[("bus", bus)])) } }
 }
 
 /// The names that identify a target.

@@ -44,7 +44,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             (audit::list(visit, &denials))
         }))
     };
-    Ok(Page::new("Access", body))
+    // It searches the audit log.
+    Ok(Page::new("Access", body).without_updates())
 }
 
 fn decision(result: &EvaluationResult) -> Html {

@@ -52,7 +52,7 @@ fn archive(it: &Archive) -> Html {
         td {
             @if it.retention_days == 0 { "without limit" } @else { (format::counted(it.retention_days.into(), "day")) }
         }
-        td { (links::action("Replay", "start-replay", &[("archive", &it.name)])) }
+        td { @if it.event_count != Some(0) { (links::action("Replay", "start-replay", &[("archive", &it.name)])) } }
     }
 }
 

@@ -38,7 +38,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         found.records.retain(|record| !only_changes || !is_dry_run(&parse(record)));
         list(visit, &found)
     });
-    Ok(Page::new("Audit log", html! { (forms::filter(visit, "Search", &fields)) (records) }))
+    // A search reads the logs of all nodes, and is itself worth a record.
+    Ok(Page::new("Audit log", html! { (forms::filter(visit, "Search", &fields)) (records) }).without_updates())
 }
 
 pub(super) async fn lookup(

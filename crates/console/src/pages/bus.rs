@@ -4,9 +4,11 @@ use futures_util::future::join_all;
 use maud::{Html, html};
 
 use bascule_api::admin::v1::{DescribeDeliveryRequest, TargetDelivery};
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{DescribeEventBusRequest, ListRulesRequest, Rule};
 
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, forms, parts};
@@ -22,18 +24,17 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let name = visit.bus();
     let describe = visit.call(DescribeEventBusRequest { name: name.clone(), allow_stale: false });
     let (bus, map, traffic) = tokio::join!(describe, map(visit, &name), metrics::section(visit, &name, ""));
-    let search = html! {
-        input type="hidden" name="bus" value=(name);
-        (forms::line("Rule name starts with", "prefix", &visit.param("prefix"), ""))
-    };
+    if let Err(refusal @ Refusal { reason: Reason::ResourceNotFound, .. }) = bus {
+        return Err(refusal);
+    }
     let body = html! {
         p.buttons {
             (parts::button("Recent events", &url("/events", &[("bus", &name)])))
             (parts::button("Dead letters", &url("/dead-letters", &[("bus", &name)])))
-            (links::action("Put a test event", "put-event", &[("bus", &name)]))
+            (links::put_event(&name))
             (links::action("New rule", "put-rule", &[("bus", &name)]))
         }
-        (parts::section("Rules and targets", map, |map| html! { (forms::filter(visit, "Search", &search)) (map) }))
+        (parts::section("Rules and targets", map, |map| map))
         (traffic)
         (parts::section("Settings", bus, |response| {
             let bus = response.event_bus.unwrap_or_default();
@@ -64,7 +65,14 @@ async fn map(visit: &Visit<'_>, bus: &str) -> Result<Html, Refusal> {
     };
     let response = visit.call(request).await?;
     let targets = join_all(response.rules.iter().map(|rule| deliveries(visit, bus, &rule.name))).await;
+    let arns: Vec<_> = targets.iter().flatten().flatten().map(|it| it.target_arn.as_str()).collect();
+    let (addresses, prefix) = (Addresses::read(visit, &arns).await, visit.param("prefix"));
+    let search = html! {
+        input type="hidden" name="bus" value=(bus);
+        (forms::line("Rule name starts with", "prefix", &prefix, ""))
+    };
     Ok(html! {
+        @if !(response.rules.is_empty() && prefix.is_empty()) { (forms::filter(visit, "Search", &search)) }
         @if response.rules.is_empty() {
             p.empty { "No rule was found. An event that matches no rule goes nowhere." }
         } @else {
@@ -79,7 +87,9 @@ async fn map(visit: &Visit<'_>, bus: &str) -> Result<Html, Refusal> {
                                 Ok(targets) if targets.is_empty() => li {
                                     .card { span.badge.warning { "no target" } }
                                 },
-                                Ok(targets) => @for it in targets { li { (target_card(bus, &rule.name, &it)) } },
+                                Ok(targets) => @for it in targets {
+                                    li { (target_card(bus, &rule.name, &it, &addresses)) }
+                                },
                             }
                         }
                     }
@@ -103,12 +113,12 @@ fn rule_card(bus: &str, rule: &Rule) -> Html {
     }
 }
 
-pub(super) fn target_card(bus: &str, rule: &str, it: &TargetDelivery) -> Html {
+pub(super) fn target_card(bus: &str, rule: &str, it: &TargetDelivery, addresses: &Addresses) -> Html {
     html! {
         .card {
             span.muted { "Target " }
             a href=(TargetPath::new(bus, rule, &it.target_id).url()) { (it.target_id) } " " (parts::badge(it.state()))
-            p.muted { code { (it.target_arn) } }
+            p { (addresses.show(&it.target_arn)) }
             p {
                 (format::count(it.delivered)) " delivered "
                 @if it.pending > 0 {

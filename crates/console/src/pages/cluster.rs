@@ -56,6 +56,9 @@ fn health(status: &DescribeClusterResponse) -> Html {
 fn nodes(status: &DescribeClusterResponse) -> Html {
     let mut nodes: Vec<&NodeSight> = status.nodes.iter().collect();
     nodes.sort_by_key(|it| it.node.as_ref().map(|node| (node.zone.clone(), node.id)));
+    // A drain needs another active node.
+    let active = status.nodes.iter().filter(|it| it.node.as_ref().is_some_and(|it| it.state() == NodeState::Active));
+    let can_drain = active.count() > 1;
     let rows = nodes.into_iter().map(|sight| {
         let node = sight.node.clone().unwrap_or_default();
         let disk = status.disks.iter().find(|disk| disk.node_id == node.id);
@@ -75,7 +78,7 @@ fn nodes(status: &DescribeClusterResponse) -> Html {
             td.number { (disk.map_or("unknown".to_owned(), |disk| size::format(disk.free_bytes))) }
             td {
                 @match node.state() {
-                    NodeState::Active => (action("Drain", "drain-node")),
+                    NodeState::Active if can_drain => (action("Drain", "drain-node")),
                     NodeState::Draining => (action("Resume", "resume-node")),
                     _ => {},
                 }

@@ -3,6 +3,7 @@
 use maud::{Html, html};
 
 use bascule_api::field_search::pattern_of;
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{EventOutcome, HistoryCoverage, SearchEventsRequest, SearchEventsResponse};
 
@@ -39,17 +40,21 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (line("Before", "to", "2026-11-23T09:30:00Z"))
     };
     let body = html! {
-        p.buttons { (links::action("Put a test event", "put-event", &[("bus", &visit.bus())])) }
+        @if !found.as_ref().is_err_and(|it| it.reason == Reason::ResourceNotFound) {
+            p.buttons { (links::put_event(&visit.bus())) }
+        }
         (buses::shortcuts(visit, &names))
         (forms::filter(visit, "Search", &fields))
         form.filter action="/event" {
             input type="hidden" name="bus" value=(visit.param("bus"));
-            (forms::line("Or the id of an event", "event", "", ""))
+            label { "Or the id of an event" input name="event" required spellcheck="false" autocomplete="off"; }
             button { "Explain" }
         }
         (parts::section(&format!("Newest on {}", visit.bus()), found, |found| list(visit, &visit.bus(), &found)))
     };
-    Ok(Page::new("Events", body))
+    let page = Page::new("Events", body);
+    // A search by field decrypts many events.
+    Ok(if visit.param("field").is_empty() { page } else { page.without_updates() })
 }
 
 async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
@@ -63,6 +68,7 @@ async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
         detail_type: visit.param("type"),
         outcomes: outcomes.iter().copied().map(i32::from).collect(),
         end_time: parse_time("Before", &visit.param("to"))?,
+        include_preview: true,
         page_size: PAGE_ROWS,
         page_token: visit.page_token(),
         ..Default::default()
@@ -74,14 +80,16 @@ pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -
     let rows = found.events.iter().map(|event| {
         html! {
             td { (parts::time(event.received_time.as_ref())) }
-            td { a href=(links::event(bus, &event.event_id)) { code { (event.event_id) } } }
-            td.source { (event.source) }
-            td { (event.detail_type) }
+            td.event {
+                strong { (event.detail_type) } span.muted { " from " } (event.source)
+                @if !event.detail_preview.is_empty() { code.preview { (event.detail_preview) } }
+            }
             td { (parts::badge(event.outcome())) }
             td { (event.rule_names.join(", ")) }
+            td.id { a href=(links::event(bus, &event.event_id)) { code { (event.event_id) } } }
         }
     });
-    let headings = ["Received", "Event", "Source", "Detail type", "Outcome", "Rules"];
+    let headings = ["Received", "Event", "Outcome", "Rules", "Id"];
     let none = match (visit.page_token().is_empty(), found.next_page_token.is_empty()) {
         (_, false) => "Nothing found so far. The next page searches older events.",
         (false, true) => "The rest of the history has no such event.",

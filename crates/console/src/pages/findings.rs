@@ -41,8 +41,9 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             }
         })
     } else {
+        let source = "bascule.security".to_owned();
         let request =
-            SearchEventsRequest { source: "bascule.security".to_owned(), page_size, page_token, ..Default::default() };
+            SearchEventsRequest { source, include_preview: true, page_size, page_token, ..Default::default() };
         parts::section(label, visit.call(request).await, |found| {
             html! {
                 p {
@@ -54,7 +55,9 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         })
     };
     let tabs = forms::tabs(visit, "Lists", "show", &LISTS.map(|(value, label, _)| (value, label)));
-    Ok(Page::new("Findings", html! { (tabs) (list) }).below("Access", "/access".to_owned()))
+    let page = Page::new("Findings", html! { (tabs) (list) }).below("Access", "/access".to_owned());
+    // An analysis evaluates all policies of the account.
+    Ok(if analysis.is_some() { page.without_updates() } else { page })
 }
 
 fn row(finding: &AccessFinding) -> Html {

@@ -10,6 +10,7 @@ use bascule_api::v1::{
     PipeHealth, PipeState,
 };
 
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::{format, links, parts};
 use crate::limits::DETAILED_PAGE_ROWS;
@@ -27,8 +28,10 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
         let (name_prefix, page_token) = (visit.param("prefix"), visit.page_token());
         let request = ListPipesRequest { name_prefix, page_token, page_size: DETAILED_PAGE_ROWS, ..Default::default() };
         let listed = visit.call(request).await?;
+        let arns: Vec<_> = listed.pipes.iter().map(|it| it.target.as_str()).collect();
+        let addresses = Addresses::read(visit, &arns).await;
         let each = listed.pipes.iter().zip(statuses(visit, &listed.pipes).await);
-        Ok((each.map(|(pipe, status)| row(visit, pipe, &status)).collect(), listed.next_page_token))
+        Ok((each.map(|(pipe, status)| row(visit, pipe, &status, &addresses)).collect(), listed.next_page_token))
     };
     let headings = ["Pipe", "Health", "Source", "Target", "#Backlog", "#Oldest record"];
     let none = "There are no pipes. A pipe sends the records of a queue, a broker or an outbox table to a target. \
@@ -36,7 +39,7 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(Page::new("Pipes", lists::searchable(visit, &headings, rows.await, none)))
 }
 
-fn row(visit: &Visit<'_>, it: &Pipe, status: &Result<Status, Refusal>) -> Html {
+fn row(visit: &Visit<'_>, it: &Pipe, status: &Result<Status, Refusal>, addresses: &Addresses) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::named("/pipe", &it.name)), &it.description))
         td {
@@ -45,8 +48,8 @@ fn row(visit: &Visit<'_>, it: &Pipe, status: &Result<Status, Refusal>) -> Html {
                 Err(refusal) => { span.badge.plain { "unknown" } p.muted { (parts::prose(&refusal.message)) } },
             }
         }
-        td { (links::resource(&it.arn, &it.source)) }
-        td { (links::resource(&it.arn, &it.target)) }
+        td { (addresses.show(&it.source)) }
+        td { (addresses.show(&it.target)) }
         td.number { @if let Ok(status) = status { (backlog(status)) } }
         td.number { @if let Ok(status) = status { (oldest_age(visit, status)) } }
     }
@@ -82,6 +85,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
     );
     let it = described?.pipe.unwrap_or_default();
     let action = |label, name| links::action(label, name, &[("name", &it.name)]);
+    let addresses = Addresses::read(visit, &[&it.target, &it.enrichment]).await;
     let is_stopped = it.desired_state() == PipeState::Stopped;
     let body = html! {
         p.buttons {
@@ -91,7 +95,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (parts::section("Status", status, |status| status_facts(visit, &status)))
         section {
             h2 { "Settings" }
-            (settings(&it))
+            (settings(&it, &addresses))
             p.muted { "This command shows all settings:" }
             (parts::command(&format::command("pipe describe", &[&it.name], &[])))
         }
@@ -141,14 +145,13 @@ fn failing_row(it: &FailingRecord) -> Html {
     }
 }
 
-fn settings(it: &Pipe) -> Html {
-    let resource = |arn: &str| links::resource(&it.arn, arn);
+fn settings(it: &Pipe, addresses: &Addresses) -> Html {
     let template = |text: &str| html! { @if !text.is_empty() { (parts::json(text)) } };
     // Zero stands for the default.
     let number = |value: u32, unit: &str| html! { @if value > 0 { (format::count(value.into())) (unit) } };
     let filters = it.filter_criteria.iter().flat_map(|criteria| &criteria.filters);
     parts::facts(&[
-        ("Source", resource(&it.source)),
+        ("Source", addresses.show(&it.source)),
         ("More servers", parts::text(&it.additional_addresses.join(", "))),
         ("Connection", parts::text(&it.connection_arn)),
         ("TLS", parts::text(if it.plaintext { "off" } else { "" })),
@@ -160,9 +163,9 @@ fn settings(it: &Pipe) -> Html {
         ("Queue", parts::text(&it.queue)),
         ("Table", parts::text(&it.table)),
         ("Filters", html! { @for filter in filters { (parts::json(&filter.pattern)) } }),
-        ("Enrichment", resource(&it.enrichment)),
+        ("Enrichment", addresses.show(&it.enrichment)),
         ("Input of the enrichment", template(&it.enrichment_input_template)),
-        ("Target", resource(&it.target)),
+        ("Target", addresses.show(&it.target)),
         ("Input of the target", template(&it.input_template)),
         ("Source of its events", parts::text(&it.event_source)),
         ("Detail type", parts::text(&it.detail_type)),
@@ -172,7 +175,7 @@ fn settings(it: &Pipe) -> Html {
         ("Batching window", number(it.batching_window_seconds, " s")),
         ("Concurrent calls", number(it.max_concurrency, "")),
         ("Timeout", number(it.timeout_seconds, " s")),
-        ("Dead-letter queue", resource(&it.dead_letter_queue_arn)),
+        ("Dead-letter queue", links::resource(&it.arn, &it.dead_letter_queue_arn)),
         ("Retries", html! { @if let Some(retries) = it.maximum_retry_attempts { (retries) } }),
         ("Role", parts::text(&it.role_arn)),
         ("Description", parts::text(&it.description)),

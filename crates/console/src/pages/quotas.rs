@@ -26,13 +26,20 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             @if it.incomplete_group_count > 0 {
                 p.notice.warning { "Some shard groups are not counted yet, so the sizes may be wrong." }
             }
-            @if all_accounts { (accounts(visit, &it.accounts)) } @else { @for it in &it.accounts { (own(it)) } }
+            @if all_accounts { (accounts(visit, &it.accounts)) } @else { @for it in &it.accounts { (own(visit, it)) } }
         }
     });
     let body = html! {
-        (forms::tabs(visit, "Accounts", "show", &[("", "This account"), ("accounts", "All accounts")]))
+        @if visit.is_operator_account() {
+            (forms::tabs(visit, "Accounts", "show", &[("", "This account"), ("accounts", "All accounts")]))
+        }
         (usage)
-        @if !all_accounts { (parts::section("Resources", resources(visit).await, |table| table)) }
+        // Counting the resources can take a hundred calls.
+        div #resources data-keep {
+            @if !all_accounts && !visit.is_update() {
+                (parts::section("Resources when the page was opened", resources(visit).await, |table| table))
+            }
+        }
     };
     Ok(Page::new("Quotas", body))
 }
@@ -59,7 +66,7 @@ fn row(label: &str, used: u64, limit: u64, unit: fn(u64) -> String) -> Html {
     }
 }
 
-fn own(it: &AccountUsage) -> Html {
+fn own(visit: &Visit<'_>, it: &AccountUsage) -> Html {
     let quotas = it.quotas.unwrap_or_default();
     let mut rows = vec![
         row("Stored bytes", it.stored_bytes, quotas.stored_bytes, size::format),
@@ -83,7 +90,9 @@ fn own(it: &AccountUsage) -> Html {
         (parts::table(&HEADINGS, rows, ""))
         @if archives.len() > PAGE_ROWS as usize { p.muted { "Only the fullest archives are shown." } }
         dl.tiles { @for (label, bytes) in kinds { div { dt { (label) } dd { (size::format(bytes)) } } } }
-        p.buttons { (links::action("Set the quotas", "set-quotas", &[("account", &it.account_id)])) }
+        @if visit.is_operator_account() {
+            p.buttons { (links::action("Set the quotas", "set-quotas", &[("account", &it.account_id)])) }
+        }
     }
 }
 
@@ -140,6 +149,8 @@ async fn resources(visit: &Visit<'_>) -> Result<Html, Refusal> {
             (format::counted(quotas.targets_per_rule.into(), "target")) ", and a pattern "
             (format::counted(quotas.event_pattern_characters.into(), "character")) "."
         }
-        p.buttons { (links::action("Change for all accounts", "update-quotas", &[])) }
+        @if visit.is_operator_account() {
+            p.buttons { (links::action("Change for all accounts", "update-quotas", &[])) }
+        }
     })
 }

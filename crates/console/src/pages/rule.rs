@@ -5,6 +5,7 @@ use maud::html;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{DescribeRuleRequest, RuleState};
 
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::{links, parts};
 use crate::pages::{bus, metrics};
@@ -16,6 +17,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let response = visit.call(request).await?;
     let rule = response.rule.unwrap_or_default();
     let (targets, traffic) = tokio::join!(bus::deliveries(visit, &bus, &name), metrics::section(visit, &bus, &name));
+    let arns: Vec<_> = targets.iter().flatten().map(|it| it.target_arn.as_str()).collect();
+    let addresses = Addresses::read(visit, &arns).await;
     let action = |label, action| links::action(label, action, &[("bus", &bus), ("rule", &name)]);
     let body = html! {
         p.buttons {
@@ -39,7 +42,7 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         @if !rule.event_pattern.is_empty() { h2 { "Pattern" } (parts::json(&rule.event_pattern)) }
         (parts::section("Targets", targets, |targets| html! {
             @if targets.is_empty() { p.empty { "The rule has no target, so its events go nowhere." } }
-            @for target in &targets { (bus::target_card(&bus, &name, target)) }
+            @for target in &targets { (bus::target_card(&bus, &name, target, &addresses)) }
         }))
         (traffic)
     };

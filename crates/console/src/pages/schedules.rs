@@ -9,6 +9,7 @@ use bascule_api::v1::{
 };
 
 use crate::actions::schedules::stored_schedule;
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::{format, forms, links, parts};
 use crate::limits::PAGE_ROWS;
@@ -31,7 +32,11 @@ pub(super) async fn list(visit: &Visit<'_>) -> Result<Page, Refusal> {
     } else {
         let group_name = group.clone();
         let request = ListSchedulesRequest { name_prefix, page_token, page_size, group_name, ..Default::default() };
-        let rows = visit.call(request).await.map(|it| (it.schedules.iter().map(row).collect(), it.next_page_token));
+        let listed = visit.call(request).await;
+        let targets = listed.iter().flat_map(|it| &it.schedules).filter_map(|it| it.target.as_ref());
+        let arns: Vec<_> = targets.map(|it| it.arn.as_str()).collect();
+        let addresses = Addresses::read(visit, &arns).await;
+        let rows = listed.map(|it| (it.schedules.iter().map(|it| row(it, &addresses)).collect(), it.next_page_token));
         let none = "There are no schedules. A schedule invokes a target once, at a rate, or by a cron expression.";
         lists::searchable(visit, &["Schedule", "Group", "State", "When", "Target"], rows, none)
     };
@@ -59,13 +64,13 @@ fn when(it: &Schedule) -> Html {
     html! { code { (it.schedule_expression) } " " span.muted { (it.schedule_expression_timezone) } }
 }
 
-fn row(it: &Schedule) -> Html {
+fn row(it: &Schedule, addresses: &Addresses) -> Html {
     html! {
         (lists::name_cell(&it.name, Some(links::schedule(&it.group_name, &it.name)), &it.description))
         td { (it.group_name) }
         td { (parts::badge(it.state())) }
         td { (when(it)) }
-        td { @if let Some(target) = &it.target { (links::resource(&it.arn, &target.arn)) } }
+        td { @if let Some(target) = &it.target { (addresses.show(&target.arn)) } }
     }
 }
 
@@ -97,6 +102,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
     };
     let (place, runs) = (runs.event_bus_name.clone(), visit.call(runs).await);
     let target = it.target.clone().unwrap_or_default();
+    let addresses = Addresses::read(visit, &[&target.arn]).await;
     let event = target.event_bridge_parameters.unwrap_or_default();
     let window = it.flexible_time_window.and_then(|window| window.maximum_window_in_minutes);
     let is_deleted = it.action_after_completion() == ActionAfterCompletion::Delete;
@@ -128,7 +134,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
         (parts::section("Last runs", runs, |runs| last_runs(&place, &runs)))
         h2 { "Target" }
         (parts::facts(&[
-            ("Target", links::resource(&it.arn, &target.arn)),
+            ("Target", addresses.show(&target.arn)),
             ("Role", parts::text(&target.role_arn)),
             ("Source", parts::text(&event.source)),
             ("Detail type", parts::text(&event.detail_type)),

@@ -1,33 +1,50 @@
 //! One target: its health, its blocked keys and its recent attempts.
 
+use std::collections::BTreeMap;
+
 use futures_util::future::join_all;
 use maud::{Html, html};
+use serde_json::value::RawValue;
 
 use bascule_api::admin::v1::{
-    CheckTargetHealthRequest, CheckTargetHealthResponse, ListBlockedKeysRequest, ListBlockedKeysResponse,
+    CheckTargetHealthRequest, DeliveryState, ListBlockedKeysRequest, ListBlockedKeysResponse, TargetDelivery,
 };
 use bascule_api::json::{self, Style};
+use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
-use bascule_api::v1::{EventOutcome, ExplainEventRequest, ExplainedDelivery, RecentEvent, SearchEventsRequest};
+use bascule_api::time::timestamp;
+use bascule_api::v1::{
+    AttemptResult, Diagnosis, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery, RecentEvent,
+    SearchEventsRequest,
+};
 
 use crate::actions::targets::stored_target;
+use crate::addresses::Addresses;
 use crate::html::layout::Page;
 use crate::html::links::{self, TargetPath};
 use crate::html::{format, forms, parts};
 use crate::limits::ATTEMPTS_LIMIT_EVENTS;
-use crate::pages::{event, events};
+use crate::pages::{bus, event, events};
 use crate::params::url;
 use crate::visit::Visit;
 
+const PREVIEW_CHARS: usize = 200;
 const UNDELIVERED: [EventOutcome; 4] =
     [EventOutcome::Pending, EventOutcome::Retrying, EventOutcome::DeadLettered, EventOutcome::Dropped];
 
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let path = TargetPath::of(visit);
     let TargetPath { bus, rule, id } = path.clone();
-    let check = CheckTargetHealthRequest { event_bus_name: bus.clone(), rule: rule.clone(), target_id: id.clone() };
-    let (target, health, attempts) =
-        tokio::join!(stored_target(visit, &path), visit.call(check), attempts(visit, &path));
+    let (target, deliveries, health, attempts) = tokio::join!(
+        stored_target(visit, &path),
+        bus::deliveries(visit, &bus, &rule),
+        health(visit, &path),
+        attempts(visit, &path)
+    );
+    if let Err(refusal @ Refusal { reason: Reason::ResourceNotFound, .. }) = target {
+        return Err(refusal);
+    }
+    let delivery = deliveries.map(|all| all.into_iter().find(|it| it.target_id == id).unwrap_or_default());
     let list = ListBlockedKeysRequest {
         event_bus_name: bus.clone(),
         rule: rule.clone(),
@@ -36,22 +53,34 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     };
     let is_ordered = target.as_ref().is_ok_and(|target| target.ordered() || target.arn.ends_with(".fifo"));
     let blocked = if is_ordered { Some(visit.call(list).await) } else { None };
+    let stored = target.as_ref().ok();
+    let arn = stored.map(|it| it.arn.as_str()).or(delivery.as_ref().ok().map(|it| it.target_arn.as_str()));
+    let queue = stored.and_then(|it| it.dead_letter_config.as_ref()).map_or("", |it| it.arn.as_str());
+    let addresses = Addresses::read(visit, arn.as_slice()).await;
+    let is_paused = stored.map(|it| it.paused).or(delivery.as_ref().ok().map(|it| it.state() == DeliveryState::Paused));
+    let may_have_dead_letters = !delivery.as_ref().is_ok_and(|it| it.dead_lettered == 0);
     let body = html! {
         p.buttons {
-            @if target.as_ref().is_ok_and(|target| target.paused) { (path.action("Resume", "resume-target", "")) }
+            @if is_paused == Some(true) { (path.action("Resume", "resume-target", "")) }
             @else { (path.action("Pause", "pause-target", "")) }
             (path.action("Send a test event", "test-target", ""))
-            (path.action("Edit", "put-target", ""))
+            @if stored.is_some() { (path.action("Edit", "put-target", "")) }
             (parts::button("Dead letters of the bus", &url("/dead-letters", &[("bus", &bus)])))
-            @if let Some(queue) = target.as_ref().ok().and_then(|target| target.dead_letter_config.as_ref()) {
-                (links::action("Redrive its dead-letter queue", "redrive-queue", &[("queue", queue.arn.as_str())]))
+            @if !queue.is_empty() && may_have_dead_letters {
+                (links::action("Redrive its dead-letter queue", "redrive-queue", &[("queue", queue)]))
             }
         }
-        (parts::section("Health", health, |health| checks(&health)))
+        (parts::facts(&[
+            ("Sends to", addresses.show(arn.unwrap_or_default())),
+            ("Dead-letter queue", links::resource(&visit.home_arn(), queue)),
+        ]))
+        (parts::section("Deliveries", delivery, |it| counts(&it)))
+        div #health data-keep { (health) }
         @if let Some(blocked) = blocked { (parts::section("Blocked keys", blocked, |it| blocked_keys(&path, &it))) }
         (parts::section("Recent attempts", attempts, |attempts| attempts))
         (parts::section("Settings", target, |target| {
-            parts::json(&serde_json::to_string(&json::encode(&target, Style::EXACT)).unwrap_or_default())
+            let settings = serde_json::to_string(&json::encode(&target, Style::EXACT)).unwrap_or_default();
+            html! { details { summary { "All settings as JSON" } (parts::json(&settings)) } }
         }))
     };
     let page = Page::new(format!("Target `{id}`"), body).below("Buses", "/buses".to_owned());
@@ -81,24 +110,52 @@ fn blocked_keys(path: &TargetPath, blocked: &ListBlockedKeysResponse) -> Html {
     }
 }
 
-fn checks(health: &CheckTargetHealthResponse) -> Html {
-    let delivery = health.delivery.clone().unwrap_or_default();
-    let rows = health.checks.iter().map(|check| {
-        html! { td { (check.name) } td { (parts::badge(check.status())) } td { (parts::prose(&check.message)) } }
-    });
-    let oldest = format::duration(delivery.oldest_pending_age_seconds);
+fn counts(it: &TargetDelivery) -> Html {
+    let oldest = format::duration(it.oldest_pending_age_seconds);
     html! {
         dl.tiles {
-            div { dt { "Status" } dd.(parts::tone(health.status())) { (format::words(health.status())) } }
-            div { dt { "Delivered" } dd { (format::count(delivery.delivered)) } }
-            div { dt { "Dead lettered" } dd { (format::count(delivery.dead_lettered)) } }
+            div { dt { "State" } dd.(parts::tone(it.state())) { (format::words(it.state())) } }
+            div { dt { "Delivered" } dd { (format::count(it.delivered)) } }
+            div { dt { "Dead lettered" } dd.bad[it.dead_lettered > 0] { (format::count(it.dead_lettered)) } }
             div {
-                dt { "Waiting" @if delivery.pending > 0 { ", the oldest for " (oldest) } }
-                dd { (format::count(delivery.pending)) @if delivery.pending_is_lower_bound { "+" } }
+                dt { "Waiting" @if it.pending > 0 { ", the oldest for " (oldest) } }
+                dd { (format::count(it.pending)) @if it.pending_is_lower_bound { "+" } }
             }
         }
-        (parts::table(&["Check", "Result", "Details"], rows, "Nothing was checked."))
     }
+}
+
+/// The check connects to the target, so updates do not repeat it.
+async fn health(visit: &Visit<'_>, path: &TargetPath) -> Html {
+    if visit.is_update() {
+        return html! {};
+    }
+    let TargetPath { bus: event_bus_name, rule, id: target_id } = path.clone();
+    let health = visit.call(CheckTargetHealthRequest { event_bus_name, rule, target_id }).await;
+    parts::section("Health", health, |health| {
+        let rows = health.checks.iter().map(|check| {
+            html! { td { (check.name) } td { (parts::badge(check.status())) } td { (parts::prose(&check.message)) } }
+        });
+        html! {
+            p {
+                (parts::badge(health.status())) span.muted { " at " (parts::time(Some(&timestamp(visit.now)))) ". " }
+                a href=(path.url()) { "Check again" }
+            }
+            (parts::table(&["Check", "Result", "Details"], rows, "Nothing was checked."))
+        }
+    })
+}
+
+/// A resend needs a stored copy: in an archive, among the pending events, or among the bus's own dead letters.
+fn can_resend(event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> bool {
+    let is_on_bus = match delivery.diagnosis.as_ref().map(Diagnosis::outcome).unwrap_or_default() {
+        // A message that a queue has taken has left the bus, whatever its consumers do.
+        _ if !delivery.message_steps.is_empty() => false,
+        EventOutcome::Pending | EventOutcome::Retrying => true,
+        EventOutcome::DeadLettered => delivery.dead_letter_arn.contains(":event-bus/"),
+        _ => false,
+    };
+    is_on_bus || event.arrivals.iter().any(|arrival| !arrival.archives.is_empty())
 }
 
 /// The history is searched by bus, so this takes the rule's events from one page of the bus's.
@@ -118,8 +175,10 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal>
     };
     let mut cards = Vec::new();
     for (event, explained) in own.iter().zip(join_all(own.iter().map(explain)).await) {
-        let mut deliveries = explained?.arrivals.into_iter().rev().flat_map(|arrival| arrival.deliveries);
-        cards.extend(deliveries.find(|it| it.target_id == path.id).map(|delivery| card(path, event, &delivery)));
+        let explained = explained?;
+        let mut deliveries = explained.arrivals.iter().rev().flat_map(|arrival| &arrival.deliveries);
+        let newest = deliveries.find(|it| it.target_id == path.id && it.rule_name == path.rule);
+        cards.extend(newest.map(|delivery| card(path, event, &explained, delivery)));
     }
     let searched = format::counted(found.events.len() as u64, "event");
     Ok(html! {
@@ -135,19 +194,73 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal>
     })
 }
 
-fn card(path: &TargetPath, event: &RecentEvent, delivery: &ExplainedDelivery) -> Html {
-    let diagnosis = delivery.diagnosis.clone().unwrap_or_default();
+/// The start of an event's detail, as a search would return it. Asking the search would decrypt a whole page of events.
+fn detail_preview(event: &str) -> String {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(event).unwrap_or_default();
+    members.get("detail").map(|detail| detail.get().chars().take(PREVIEW_CHARS).collect()).unwrap_or_default()
+}
+
+fn card(
+    path: &TargetPath,
+    event: &RecentEvent,
+    explained: &ExplainEventResponse,
+    delivery: &ExplainedDelivery,
+) -> Html {
+    let (diagnosis, preview) = (delivery.diagnosis.clone().unwrap_or_default(), detail_preview(&explained.event));
+    // The usual case needs no table.
+    let is_plain = diagnosis.outcome() == EventOutcome::Delivered && delivery.attempts.len() == 1;
+    let only_attempt = delivery.attempts.first().filter(|it| is_plain && it.result() == AttemptResult::Delivered);
     html! {
-        .card {
+        .card.attempt {
             h3 {
                 a href=(links::event(&path.bus, &event.event_id)) {
                     (event.event_id)
                 } " " (parts::badge(diagnosis.outcome()))
             }
-            p.muted { (parts::time(event.received_time.as_ref())) " · " (event.source) " · " (event.detail_type) }
+            p.muted {
+                (parts::time(event.received_time.as_ref())) " · " (event.source) " · " (event.detail_type)
+                @if let Some(it) = only_attempt {
+                    " · " @if it.http_status != 0 { "HTTP " (it.http_status) " in " }
+                    (format::count(it.latency_ms.into())) " ms"
+                }
+            }
+            @if !preview.is_empty() { p { code.preview { (preview) } } }
             @if diagnosis.outcome() != EventOutcome::Delivered { p { (parts::prose(&diagnosis.summary)) } }
-            (event::attempts(delivery))
-            p.buttons { (path.action("Resend", "resend-event", &event.event_id)) }
+            @if only_attempt.is_none() { (event::attempts(delivery)) }
+            @if can_resend(explained, delivery) {
+                p.buttons { (path.action("Resend", "resend-event", &event.event_id)) }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_api::v1::{EventArrival, MessageStep};
+
+    use super::*;
+
+    #[test]
+    fn only_an_event_with_a_stored_copy_can_be_resent() {
+        let (bus, queue) = ("arn:aws:events:eu:1:event-bus/a", "arn:aws:sqs:eu:1:a");
+        for (outcome, dead_letter_arn, steps, archives, expected) in [
+            (EventOutcome::Delivered, "", 0, 0, false),
+            (EventOutcome::Delivered, "", 2, 1, true),
+            (EventOutcome::Retrying, "", 0, 0, true),
+            (EventOutcome::Retrying, "", 2, 0, false),
+            (EventOutcome::DeadLettered, bus, 0, 0, true),
+            (EventOutcome::DeadLettered, queue, 0, 0, false),
+            (EventOutcome::Dropped, "", 0, 0, false),
+        ] {
+            let delivery = ExplainedDelivery {
+                diagnosis: Some(Diagnosis { outcome: outcome.into(), ..Default::default() }),
+                dead_letter_arn: dead_letter_arn.to_owned(),
+                message_steps: vec![MessageStep::default(); steps],
+                ..Default::default()
+            };
+            let arrival = EventArrival { archives: vec!["kept".to_owned(); archives], ..Default::default() };
+            let event = ExplainEventResponse { arrivals: vec![arrival], ..Default::default() };
+            assert_eq!(can_resend(&event, &delivery), expected, "{outcome:?} {dead_letter_arn} {steps} {archives}");
         }
     }
 }

@@ -56,7 +56,7 @@ pub(super) async fn one(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let body = html! {
         p.buttons {
             (parts::button("Quarantine of its bus", &links::dead_letters(bus, links::QUARANTINED)))
-            (links::action("Put a test event", "put-event", &[("bus", bus)]))
+            (links::put_event(bus))
             (action("Edit", "put-validator"))
             (action("Delete", "delete-validator"))
         }

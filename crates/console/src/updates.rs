@@ -1,0 +1,183 @@
+//! Remembers how a session has loaded its pages, so that their updates neither fill the audit log nor repeat denials.
+//!
+//! Any client can send the header of an update. So the header alone changes nothing: a call counts as a repeat only if
+//! this node has itself seen the same operation succeed, with its own audit record, for the same session and URL.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use bascule_api::fields::Fields;
+use bascule_api::status::Refusal;
+use bascule_keyring::signature::sha256_hex;
+use bascule_model::time::BootMillis;
+
+use crate::limits::{DENIALS_LIMIT_COUNT, LOADS_LIMIT_PAGES, PAGE_DENIALS_LIMIT_COUNT, REPEATS_LIMIT_MS};
+
+/// `assets/updates.js` sends it.
+pub(crate) const UPDATE_HEADER: &str = "bascule-update";
+
+/// These differ from one update to the next, and no policy can depend on them.
+const CHANGING_FIELDS: [&str; 5] = ["start_time", "end_time", "page_token", "page_size", "allow_stale"];
+/// `allow_stale = true` in protobuf, for the requests in which that is field 13.
+const ALLOW_STALE: [u8; 2] = [13 << 3, 1];
+
+/// An API call, in a form that does not depend on its type.
+pub(crate) struct Call {
+    pub(crate) operation: &'static str,
+    pub(crate) message_name: String,
+    pub(crate) encoded: Vec<u8>,
+}
+
+impl Call {
+    /// The same request with `allow_stale`, if it has that field. An update need not ask a majority.
+    pub(crate) fn allowing_stale(&self) -> Option<Vec<u8>> {
+        let encoded = [&self.encoded[..], &ALLOW_STALE].concat();
+        Fields::of_encoded(&self.message_name, &encoded).flag("allow_stale").then_some(encoded)
+    }
+
+    fn fingerprint(&self) -> String {
+        let mut fields = Fields::of_encoded(&self.message_name, &self.encoded);
+        fields.clear(&CHANGING_FIELDS);
+        sha256_hex(&fields.encode())
+    }
+}
+
+/// What the calls of one page have met since the user loaded it.
+#[derive(Clone)]
+pub(crate) struct Load {
+    /// When `recorded` was last emptied.
+    since: BootMillis,
+    /// The operations that have succeeded with an audit record of their own.
+    recorded: BTreeSet<&'static str>,
+    /// By operation and fingerprint. An empty fingerprint stands for all calls of the operation.
+    denied: BTreeMap<(&'static str, String), Refusal>,
+}
+
+impl Load {
+    pub(crate) const fn new(now: BootMillis) -> Self {
+        Self { since: now, recorded: BTreeSet::new(), denied: BTreeMap::new() }
+    }
+
+    pub(crate) fn is_recorded(&self, operation: &str) -> bool {
+        self.recorded.contains(operation)
+    }
+
+    pub(crate) fn has_denials(&self, operation: &str) -> bool {
+        self.denied.keys().any(|(denied, _)| *denied == operation)
+    }
+
+    pub(crate) fn denial(&self, call: &Call) -> Option<Refusal> {
+        if !self.has_denials(call.operation) {
+            return None;
+        }
+        let find = |fingerprint| self.denied.get(&(call.operation, fingerprint));
+        find(call.fingerprint()).or_else(|| find(String::new())).cloned()
+    }
+
+    pub(crate) fn note_success(&mut self, operation: &'static str) {
+        self.recorded.insert(operation);
+    }
+
+    pub(crate) fn note_denial(&mut self, call: &Call, refusal: &Refusal) {
+        let fingerprint = if self.denied.len() < PAGE_DENIALS_LIMIT_COUNT { call.fingerprint() } else { String::new() };
+        self.denied.insert((call.operation, fingerprint), refusal.clone());
+    }
+}
+
+/// The pages of a session that update themselves, by the hashes of their URLs. The most recent one is last.
+#[derive(Default)]
+pub(crate) struct Loads(VecDeque<(String, Load)>);
+
+impl Loads {
+    /// The load that an update of this page continues.
+    pub(crate) fn resume(&self, url: &str, now: BootMillis) -> Option<Load> {
+        let key = sha256_hex(url.as_bytes());
+        let load = self.0.iter().find(|(known, _)| *known == key)?.1.clone();
+        Some(if now.since(load.since) < REPEATS_LIMIT_MS {
+            load
+        } else {
+            Load { denied: load.denied, ..Load::new(now) }
+        })
+    }
+
+    pub(crate) fn keep(&mut self, url: &str, load: Load) {
+        let key = sha256_hex(url.as_bytes());
+        self.0.retain(|(known, _)| *known != key);
+        self.0.push_back((key, load));
+        while self.0.len() > LOADS_LIMIT_PAGES
+            || self.0.iter().map(|(_, load)| load.denied.len()).sum::<usize>() > DENIALS_LIMIT_COUNT
+        {
+            self.0.pop_front();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bascule_api::fields;
+    use bascule_api::reasons::Reason;
+    use bascule_api::time::timestamp;
+    use bascule_api::v1::{GetMetricDataRequest, ListRulesRequest};
+    use bascule_model::time::Millis;
+
+    use super::*;
+
+    fn metrics(bus: &str, start_ms: u64) -> Call {
+        let start_time = Some(timestamp(Millis(start_ms)));
+        let request = GetMetricDataRequest { event_bus_name: bus.to_owned(), start_time, ..Default::default() };
+        let message_name = "bascule.v1.GetMetricDataRequest".to_owned();
+        Call { operation: "GetMetricData", message_name, encoded: fields::encode(&request) }
+    }
+
+    fn denied(buses: impl IntoIterator<Item = usize>) -> Load {
+        let mut load = Load::new(BootMillis(0));
+        for bus in buses {
+            load.note_denial(&metrics(&bus.to_string(), 0), &Refusal::new(Reason::AccessDenied, "no"));
+        }
+        load
+    }
+
+    #[test]
+    fn calls_get_their_own_records_again_after_a_while_but_denials_stay() {
+        let (mut loads, mut load) = (Loads::default(), denied([1]));
+        load.note_success("ListRules");
+        loads.keep("/bus", load);
+        assert!(loads.resume("/bus?bus=other", BootMillis(0)).is_none());
+        for (now, is_recorded) in [(REPEATS_LIMIT_MS - 1, true), (REPEATS_LIMIT_MS, false)] {
+            let load = loads.resume("/bus", BootMillis(now)).unwrap();
+            assert_eq!([load.is_recorded("ListRules"), load.is_recorded("ListQueues")], [is_recorded, false]);
+            assert!(load.denial(&metrics("1", 0)).is_some());
+        }
+    }
+
+    #[test]
+    fn a_denial_holds_for_its_resource_at_any_time() {
+        let load = denied([1]);
+        assert_eq!([metrics("1", 9_000), metrics("2", 0)].map(|call| load.denial(&call).is_some()), [true, false]);
+    }
+
+    #[test]
+    fn too_many_denials_stop_the_whole_operation() {
+        let load = denied(0..PAGE_DENIALS_LIMIT_COUNT * 2);
+        assert_eq!(load.denied.len(), PAGE_DENIALS_LIMIT_COUNT + 1);
+        assert!(load.denial(&metrics("other", 0)).is_some());
+    }
+
+    #[test]
+    fn a_session_forgets_its_oldest_pages() {
+        for (denials, kept) in [(0, LOADS_LIMIT_PAGES), (32, DENIALS_LIMIT_COUNT / 32)] {
+            let mut loads = Loads::default();
+            (0..100).for_each(|page| loads.keep(&page.to_string(), denied(0..denials)));
+            assert_eq!(loads.0.len(), kept);
+            assert!(loads.resume("99", BootMillis(0)).is_some());
+        }
+    }
+
+    #[test]
+    fn only_requests_that_have_the_field_become_stale() {
+        let request = ListRulesRequest { name_prefix: "a".to_owned(), ..Default::default() };
+        let message_name = "bascule.v1.ListRulesRequest".to_owned();
+        let stale = Call { operation: "ListRules", message_name, encoded: fields::encode(&request) }.allowing_stale();
+        assert_eq!(fields::decode(&stale.unwrap()).ok(), Some(ListRulesRequest { allow_stale: true, ..request }));
+        assert!(metrics("a", 0).allowing_stale().is_none());
+    }
+}
