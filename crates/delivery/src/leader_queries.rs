@@ -264,6 +264,15 @@ impl LeaderQueries for LocalQueries {
         self.0.leadership.led().into_iter().filter_map(of_group).flatten().collect()
     }
 
+    fn longest_wait_ms_here(&self, queue: Uid) -> u64 {
+        let of_group = |group: GroupId| {
+            let (rows, now) = self.rows_and_time(group).ok()?;
+            Some(now.since(Millis(read::first_due(&*rows, queue, 0).ok()??)))
+        };
+        // This leaves out the empty groups without reading them.
+        due_now(self.next_visible(queue)).into_iter().filter_map(of_group).max().unwrap_or_default()
+    }
+
     fn purge(
         &self,
         group: GroupId,

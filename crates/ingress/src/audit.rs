@@ -26,6 +26,7 @@ pub use auditor::Auditor;
 pub use call::CallAudit;
 pub(crate) use call::begin;
 pub use call::caller_account;
+pub(crate) use call::never_summarize;
 pub use call::note;
 pub use call::note_decision;
 pub use call::required;

@@ -320,6 +320,10 @@ impl LeaderQueries for LeaderRouter {
         self.query_handler.hidden_here(queue, limit_rows)
     }
 
+    fn longest_wait_ms_here(&self, queue: Uid) -> u64 {
+        self.query_handler.longest_wait_ms_here(queue)
+    }
+
     fn purge(
         &self,
         group: GroupId,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_model::arn::Arn;
+use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 
 use crate::{Lane, View};
@@ -11,34 +12,35 @@ use crate::{Lane, View};
 const SOURCES_LIMIT_COUNT: usize = 10;
 
 impl View {
-    /// Returns every dead-letter queue, with the ARNs of some of its sources. Schedules, and sources in other accounts,
-    /// are not named. It reads every target of the cluster.
+    /// Returns every dead-letter queue, with the ARNs of some of its sources, except schedules. It reads every target of
+    /// the cluster. Anyone can name a queue of another account, so only sources in the queue's own account count.
     #[must_use]
     pub fn dead_letter_queues(&self) -> BTreeMap<Uid, BTreeSet<String>> {
         let mut all = BTreeMap::<Uid, BTreeSet<String>>::new();
         let Some(scope) = self.cluster.as_ref().map(|cluster| &cluster.scope) else { return all };
-        let mut add = |to: &Arn, source: &dyn Fn() -> Option<Arn>| {
-            let Some(queue) = self.queue_of(to) else { return };
+        let mut add = |account: AccountId, to: &Arn, source: &dyn Fn() -> Option<Arn>| {
+            let Some(queue) = self.queue_of(to).filter(|queue| queue.account == account) else { return };
             let sources = all.entry(queue.uid).or_default();
             if sources.len() < SOURCES_LIMIT_COUNT {
-                sources.extend(
-                    source().filter(|arn| self.account_here(arn) == Some(queue.account)).map(|arn| arn.to_string()),
-                );
+                sources.extend(source().map(|arn| arn.to_string()));
             }
         };
         for queue in self.every_queue() {
             if let Some(redrive) = &queue.settings.redrive {
-                add(&redrive.to, &|| Some(Arn::queue(&scope.of_account(queue.account), &queue.settings.name)));
+                let source = || Some(Arn::queue(&scope.of_account(queue.account), &queue.settings.name));
+                add(queue.account, &redrive.to, &source);
             }
         }
         for bus in self.every_bus() {
             if let Some(to) = &bus.settings.dead_letter {
-                add(to, &|| Some(Arn::bus(&scope.of_account(bus.account), &bus.name)));
+                add(bus.account, to, &|| Some(Arn::bus(&scope.of_account(bus.account), &bus.name)));
             }
         }
         for lane in self.lanes_from(Uid(0)) {
-            if let Some(to) = &lane.target.dead_letter {
-                add(to, &|| self.owner_arn(lane));
+            if let Some(to) = &lane.target.dead_letter
+                && let Some(bus) = self.bus_by_uid(lane.bus)
+            {
+                add(bus.account, to, &|| self.owner_arn(lane));
             }
         }
         all

@@ -2,13 +2,14 @@
 
 use anyhow::{Context as _, ensure};
 use bascule_api::v1::{
-    CreateQueueRequest, DescribeQueueStatusRequest, DiagnosisReason, EventOutcome, ExplainEventRequest,
-    ExplainedDelivery, FailMessageRequest, FailMessageResponse, GetMetricDataRequest, GetMetricTotalsRequest,
-    ListQueuesRequest, MessageStepKind as Step, PeekMessagesRequest, PeekedMessage, PurgeQueueRequest, QueueMessage,
-    QueueProblem, QueueStatus, RedrivePolicy, SearchEventsRequest, StartMessageMoveTaskRequest, Statistic,
+    CreateEventBusRequest, CreateQueueRequest, DescribeQueueStatusRequest, DiagnosisReason, EventOutcome,
+    ExplainEventRequest, ExplainedDelivery, FailMessageRequest, FailMessageResponse, GetMetricDataRequest,
+    GetMetricTotalsRequest, ListQueuesRequest, MessageStepKind as Step, PeekMessagesRequest, PeekedMessage,
+    PurgeQueueRequest, QueueMessage, QueueProblem, QueueStatus, RedrivePolicy, SearchEventsRequest, SendMessageEntry,
+    SendMessageRequest, StartMessageMoveTaskRequest, Statistic,
 };
 use bascule_tests::Outcome;
-use bascule_tests::client::{Client, entry, reason, target};
+use bascule_tests::client::{Client, dead_letters_to, entry, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
 use bascule_tests::principals::{TestPrincipals, document};
@@ -257,5 +258,28 @@ async fn consumers_errors_previews_and_totals_each_need_their_right() -> Outcome
         ];
         ensure!(found == expected, "{action}: {found:?}");
     }
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_queue_is_full_below_its_size_limit_and_another_account_cannot_make_it_a_dead_letter_queue() -> Outcome {
+    let daemon = Daemon::start(&Options::default())?;
+    let principals = TestPrincipals::of(&daemon).await?;
+    let (operator, other) = (principals.operator(), principals.account("444455556666", "").await?);
+    let request = CreateQueueRequest { name: "small".to_owned(), max_bytes: 10_000, ..Default::default() };
+    let arn = operator.session().queues().create_queue(request).await?.into_inner().queue.unwrap_or_default().arn;
+    let request = CreateEventBusRequest {
+        name: "theirs".to_owned(),
+        dead_letter_config: dead_letters_to(&arn),
+        ..Default::default()
+    };
+    other.session().event_buses().create_event_bus(request).await?;
+    until("the queue refuses a message", WAIT_TIMEOUT, async || {
+        let entries = vec![SendMessageEntry { body: "x".repeat(2_700), ..Default::default() }];
+        let request = SendMessageRequest { queue_name: "small".to_owned(), entries, ..Default::default() };
+        Ok(operator.session().queues().send_message(request).await.err().filter(|it| reason(it) == "LIMIT_EXCEEDED"))
+    })
+    .await?;
+    status(operator, "small", QueueProblem::Full).await?;
     daemon.end()
 }

@@ -208,13 +208,14 @@ impl Lookup {
         found
     }
 
-    /// Adds the steps that change the outcomes of these events, in the queues of an account. They have no errors.
-    pub(crate) fn add_message_outcomes(&mut self, records: &mut [EventRecord], account: u64) {
+    /// Adds the steps that change the outcomes of these events, in some queues. They have no errors.
+    pub(crate) fn add_message_outcomes(&mut self, records: &mut [EventRecord], queues: &BTreeSet<u64>) {
         let oldest_ms = records.iter().map(|record| record.received_ms).min().unwrap_or(u64::MAX);
-        let key = Key::MessageOutcomes(account).hashed();
+        let keys: Vec<u32> = queues.iter().map(|queue| Key::MessageOutcomes(*queue).hashed()).collect();
         // A replica writes an event before the steps of its messages.
         let later = self.pages().skip_while(|(_, page)| page.newest_ms < oldest_ms);
-        let pages: Vec<PageAt> = later.filter(|(_, page)| page.has(key)).map(|(at, _)| at).collect();
+        let pages: Vec<PageAt> =
+            later.filter(|(_, page)| keys.iter().any(|key| page.has(*key))).map(|(at, _)| at).collect();
         if pages.is_empty() {
             return;
         }
@@ -229,10 +230,7 @@ impl Lookup {
         }
         for page in self.bounded(pages) {
             for block in self.read(page) {
-                let own = block
-                    .messages
-                    .iter()
-                    .filter(|it| it.changes_outcome() && block.owners.get(&it.queue) == Some(&account));
+                let own = block.messages.iter().filter(|it| it.changes_outcome() && queues.contains(&it.queue));
                 for (steps, nth, id) in
                     own.flat_map(|it| it.ids.chunks(ID_BYTES).enumerate().map(move |(nth, id)| (it, nth, id)))
                 {

@@ -1,10 +1,13 @@
 //! Puts the steps of one delivery's message in order, and says what they mean for the event.
 
+use std::collections::BTreeSet;
+
 use prost::Message;
 
 use bascule_model::id::{ArrivalId, DeliveryId};
 use bascule_model::uid::Uid;
 use bascule_statemachine::shard::message_steps::{MessageSteps, StepKind};
+use bascule_view::View;
 
 use crate::record::{EventRecord, Outcome};
 
@@ -61,6 +64,23 @@ pub(crate) fn normalize(all: &mut Vec<MessageRecord>) {
             .map(|(_, it)| it.clone())
     });
     *all = kept.collect();
+}
+
+/// Returns the queues in the account of the events' bus that can have their messages.
+pub(crate) fn queues_of(view: &View, records: &[EventRecord]) -> BTreeSet<u64> {
+    let account = records.first().and_then(|record| view.bus_by_uid(Uid(record.bus))).map(|bus| bus.account);
+    let targets: BTreeSet<u64> = records.iter().flat_map(|record| &record.targets).map(|target| target.uid).collect();
+    let of_targets = targets.into_iter().filter_map(|uid| view.queue_of(&view.lane(Uid(uid))?.target.arn));
+    // These are known also after their target was removed.
+    let direct = records.iter().flat_map(|record| &record.stamp).flat_map(|stamp| &stamp.direct);
+    let mut queues = BTreeSet::new();
+    for first in of_targets.chain(direct.filter_map(|direct| view.queue_by_uid(Uid(direct.queue)))) {
+        let mut next = Some(first);
+        while let Some(queue) = next.filter(|queue| Some(queue.account) == account && queues.insert(queue.uid.0)) {
+            next = queue.settings.redrive.as_ref().and_then(|redrive| view.queue_of(&redrive.to));
+        }
+    }
+    queues
 }
 
 impl EventRecord {

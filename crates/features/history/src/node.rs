@@ -30,6 +30,7 @@ use bascule_view::View;
 use bascule_view::store::ViewStore;
 
 use crate::lookup::{Lookup, Scan};
+use crate::messages;
 use crate::query::NoPayload;
 use crate::record::{EventRecord, Outcome, Position};
 use crate::recorder::{Recorder, is_below_level};
@@ -397,7 +398,7 @@ impl NodeHistory {
         let node = self.ports.node.0;
         let oldest_ms = self.ports.clock.wall().0.saturating_sub(self.config.max_age_ms);
         let mut lookup = Lookup::of(&self.store.lock(), node);
-        let (mut period, mut steps, account) = ((oldest_ms, u64::MAX), Vec::new(), self.account_of(&asked));
+        let (mut period, mut steps) = ((oldest_ms, u64::MAX), Vec::new());
         let (mut records, floor) = match asked {
             Asked::Find(Find { bus, event_id }) => {
                 let mut records = lookup.find(bus, &event_id);
@@ -427,9 +428,8 @@ impl NodeHistory {
             }
         };
         lookup.add_progress(&mut records);
-        if let Some(account) = account {
-            lookup.add_message_outcomes(&mut records, account.number());
-        }
+        let queues = messages::queues_of(&self.ports.views.current(), &records);
+        lookup.add_message_outcomes(&mut records, &queues);
         // Read last, because segments may have been deleted meanwhile.
         let store = self.store.lock();
         store.gaps(period.0, period.1).into_iter().for_each(|gap| gap.add_to(&mut lookup.gaps));

@@ -76,7 +76,7 @@ pub(crate) enum Key {
     Attempts(u32, u64),
     /// Ends of its deliveries.
     Ends(u32, u64),
-    /// Steps of messages that can change the outcome of an event, in the queues of this account.
+    /// Steps of messages that can change the outcome of an event, in this queue.
     MessageOutcomes(u64),
 }
 
@@ -85,7 +85,7 @@ impl Key {
     pub(crate) fn hashed(self) -> u32 {
         let (kind, value) = match self {
             Self::Bus(bus) => (0, bus),
-            Self::MessageOutcomes(account) => (u64::MAX, account),
+            Self::MessageOutcomes(queue) => (u64::MAX, queue),
             Self::Attempts(group, sequence) => (2 * u64::from(group) + 1, sequence / RUN_SEQUENCES),
             Self::Ends(group, sequence) => (2 * u64::from(group) + 2, sequence / RUN_SEQUENCES),
         };
@@ -142,8 +142,7 @@ impl BlockIndex {
         }
         for steps in &block.messages {
             ids.extend(steps.ids.chunks(ID_BYTES).map(|id| id_entry(id, 0)));
-            let owner = block.owners.get(&steps.queue).filter(|_| steps.changes_outcome());
-            keys.extend(owner.map(|account| Key::MessageOutcomes(*account).hashed()));
+            keys.extend(steps.changes_outcome().then(|| Key::MessageOutcomes(steps.queue).hashed()));
         }
         let (estimated_size, account_sizes) = (block.estimated_size(), block.account_sizes());
         Self { ids, keys, oldest_ms, newest_ms, estimated_size, account_sizes }

@@ -65,6 +65,7 @@ pub(crate) use status::serve_other_nodes;
 #[derive(Default)]
 pub(crate) struct Waiting {
     consumers: Arc<Consumers>,
+    dead_letter_queues: status::DeadLetterQueues,
     group_turns: group_turns::GroupTurns,
     key_failures: key_failures::KeyFailures,
     long_polls: long_polls::LongPolls,
@@ -325,6 +326,7 @@ impl Handlers {
         let shown = |queue| Ok(Queue { policy: String::new(), ..to_api(&view, queue)? });
         let queues =
             rows.into_iter().map(|queue: &Arc<bascule_view::Queue>| shown(queue)).collect::<Result<_, Refusal>>()?;
+        let counts = counts.into_iter().map(|(counts, _)| counts).collect();
         Ok(ListQueuesResponse { queues, counts, statuses, next_page_token })
     }
 }

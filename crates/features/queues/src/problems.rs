@@ -17,7 +17,7 @@ pub(crate) struct Facts<'a> {
     pub(crate) settings: &'a Queue,
     pub(crate) visible: u64,
     pub(crate) in_flight: u64,
-    /// The age of the oldest message, without the queue's delay.
+    /// How long a message has been ready for a receive, at most. Delays and backoffs do not count.
     pub(crate) waited_s: u64,
     pub(crate) is_full: bool,
     pub(crate) is_dead_letter_queue: bool,
@@ -54,7 +54,8 @@ impl Facts<'_> {
             Self::delete_denied,
             Self::failing,
             Self::not_deleted,
-            Self::late,
+            Self::stuck,
+            Self::slow,
         ];
         let fine = || (Problem::None, "No problem was found.".to_owned(), String::new());
         checks.into_iter().find_map(|check| check(self)).unwrap_or_else(fine)
@@ -183,25 +184,29 @@ impl Facts<'_> {
         })
     }
 
-    fn late(&self) -> Option<Finding> {
-        if self.count() == 0 || self.waited_s < LATE_S {
-            return None;
-        }
-        let (waited, deleted) = (duration(self.waited_s), self.total(|it| it.deleted));
-        if deleted.since_ms.is_none_or(|ms| ms >= LATE_S * 1_000) {
+    fn stuck(&self) -> Option<Finding> {
+        let quiet_s = |rate: fn(&Report) -> Rate| self.total(rate).since_ms.map(|ms| ms / 1_000);
+        let held_s = quiet_s(|it| it.received).filter(|_| self.in_flight > 0).unwrap_or_default();
+        let late_s = held_s.max(self.waited_s);
+        (late_s >= LATE_S && quiet_s(|it| it.deleted).is_none_or(|s| s >= LATE_S)).then(|| {
             let summary = format!(
-                "No message was deleted in the last minute. Consumers hold {}, and the oldest message is {waited} old.",
-                messages(self.in_flight)
+                "No message was deleted in the last minute. Consumers hold {}, and have taken no other for {}.",
+                messages(self.in_flight),
+                duration(quiet_s(|it| it.received).unwrap_or(late_s))
             );
             let advice = "Unless jobs take this long, a handler hangs or its process has died. Look at what it waits for, \
                           give that a timeout, and restart the consumer.";
-            return Some((Problem::ConsumersStuck, summary, advice.to_owned()));
-        }
-        (self.visible > 0).then(|| {
+            (Problem::ConsumersStuck, summary, advice.to_owned())
+        })
+    }
+
+    fn slow(&self) -> Option<Finding> {
+        (self.visible > 0 && self.waited_s >= LATE_S).then(|| {
             let summary = format!(
-                "Consumers do not keep up. They finish {:.1} messages a second; the queue has {}, and the oldest is {waited} old.",
-                deleted.per_second,
-                messages(self.visible)
+                "Consumers do not keep up. They finish {:.1} messages a second, the queue has {}, and one has waited {}.",
+                self.total(|it| it.deleted).per_second,
+                messages(self.visible),
+                duration(self.waited_s)
             );
             (Problem::ConsumersSlow, summary, "Start more consumers, or raise their concurrency.".to_owned())
         })
@@ -243,8 +248,12 @@ mod tests {
             ("a rare repeat", |_, by| by.repeated = rate(0.1, 2), Problem::None),
             ("many repeats", |_, by| by.repeated = rate(5.0, 2), Problem::NotDeleted),
             ("a backlog", |it, _| it.waited_s = 60, Problem::ConsumersSlow),
-            ("one long job among others", |it, _| (it.waited_s, it.visible, it.in_flight) = (600, 0, 1), Problem::None),
-            ("a hung handler", |it, by| (it.waited_s, by.deleted) = (60, rate(0.0, 60)), Problem::ConsumersStuck),
+            ("one long job among others", |it, by| (it.in_flight, by.received) = (1, rate(0.0, 600)), Problem::None),
+            (
+                "a hung handler",
+                |it, by| (it.in_flight, by.received, by.deleted) = (1, rate(0.0, 60), rate(0.0, 60)),
+                Problem::ConsumersStuck,
+            ),
         ];
         for (name, change, expected) in cases {
             let settings = Queue::new(QueueName::parse("jobs").unwrap());

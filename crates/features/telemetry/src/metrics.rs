@@ -18,6 +18,7 @@ mod tests;
 mod tiers;
 mod totals;
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -118,9 +119,12 @@ impl Metrics {
     fn sample(&self) {
         let view = self.views.current();
         drop(self.current(&view));
-        for backlog in self.sampled_backlogs() {
+        let backlogs = self.sampled_backlogs();
+        let has_messages = backlogs.iter().any(|backlog| !backlog.queues.is_empty());
+        let dead_letter_queues = if has_messages { view.dead_letter_queues() } else { BTreeMap::new() };
+        for backlog in backlogs {
             counting::backlog(&self.store, &view, &backlog);
-            queues::count(&mut self.store.lock(), &view, &backlog);
+            queues::count(&mut self.store.lock(), &view, &backlog, &dead_letter_queues);
         }
     }
 

@@ -56,6 +56,11 @@ pub(crate) fn user_agent() -> Option<Arc<str>> {
     CURRENT.try_with(|call| Arc::clone(&call.user_agent)).ok()
 }
 
+/// Gives the current call a record of its own, also if it repeats an earlier one.
+pub(crate) fn never_summarize() {
+    let _ = CURRENT.try_with(|call| call.state.lock().is_repeat = false);
+}
+
 /// Assigns the operation to the current call; see [`CallAudit::begin`].
 pub(crate) fn begin(operation: Operation) -> Result<Arc<CallAudit>, Refusal> {
     Ok(required()?.begin(operation))

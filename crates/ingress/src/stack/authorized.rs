@@ -149,6 +149,7 @@ impl Authorized {
     /// # Errors
     /// Fails with [`Reason::AccessDenied`] if the caller lacks the permission.
     pub fn authorize_reading_events(&self, operation: Operation, arn: &str) -> Result<(), Refusal> {
+        audit::never_summarize();
         let snapshot = self.authority.snapshot(&self.authenticated)?;
         check_access(&self.authenticated, &Access::to_read_events(operation, arn, &snapshot.request_scope()), &snapshot)
     }

@@ -203,6 +203,9 @@ pub trait LeaderQueries: Send + Sync {
     /// Returns the sequence and target of up to `limit_rows` hidden messages, for each group that this node leads.
     fn hidden_here(&self, queue: Uid, limit_rows: usize) -> Vec<(GroupId, Sequence, Uid)>;
 
+    /// Returns how long a message has been ready for a receive, at most, in the groups that this node leads.
+    fn longest_wait_ms_here(&self, queue: Uid) -> u64;
+
     /// Deletes one chunk of a queue's messages in a group. Returns the count, and a mark to continue from if more may
     /// remain. Events appended after the first call are kept.
     fn purge(

@@ -40,6 +40,9 @@ pub(crate) struct QueueReport {
     /// Whether a receive has just failed because a key was unavailable.
     #[prost(bool, tag = "3")]
     pub(crate) has_key_failure: bool,
+    /// How long a message has been ready for a receive, in the groups that the node leads.
+    #[prost(uint64, tag = "4")]
+    pub(crate) longest_wait_ms: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Message)]

@@ -21,23 +21,27 @@ const LIST_COUNT_LIMIT_QUEUES: usize = 8;
 /// How long a listing waits for its counts.
 const LIST_COUNT_LIMIT_MS: u64 = 4_000;
 
-fn unknown(reason: &str) -> QueueCounts {
-    QueueCounts { counts_unknown_reason: reason.to_owned(), ..QueueCounts::default() }
+/// The counts of a queue, and its size in bytes if it has a limit.
+pub(super) type Counted = (QueueCounts, u64);
+
+fn unknown(reason: &str) -> Counted {
+    (QueueCounts { counts_unknown_reason: reason.to_owned(), ..QueueCounts::default() }, 0)
 }
 
-pub(super) fn unanswered() -> QueueCounts {
+pub(super) fn unanswered() -> Counted {
     unknown("a shard group did not answer; check `bascule cluster status`")
 }
 
-pub(super) fn known(counted: &DescribeQueueResponse) -> QueueCounts {
-    QueueCounts {
+pub(super) fn known(counted: &DescribeQueueResponse) -> Counted {
+    let counts = QueueCounts {
         visible_message_count: Some(counted.visible_message_count),
         in_flight_message_count: Some(counted.in_flight_message_count),
         delayed_message_count: Some(counted.delayed_message_count),
         oldest_message_age_seconds: Some(counted.oldest_message_age_seconds),
         counts_are_lower_bounds: counted.counts_are_lower_bounds,
         counts_unknown_reason: String::new(),
-    }
+    };
+    (counts, counted.message_bytes.unwrap_or_default())
 }
 
 impl Handlers {
@@ -62,11 +66,7 @@ impl Handlers {
     }
 
     /// Counts each queue that the caller may describe. It never fails, because a listing must work during an outage.
-    pub(super) async fn count_listed(
-        &self,
-        permit: &Authorized,
-        queues: &[&Arc<bascule_view::Queue>],
-    ) -> Vec<QueueCounts> {
+    pub(super) async fn count_listed(&self, permit: &Authorized, queues: &[&Arc<bascule_view::Queue>]) -> Vec<Counted> {
         let (mut all, mut asked) = (Vec::new(), Vec::new());
         for (at, queue) in queues.iter().enumerate() {
             if permit.may_on_queue(Operation::DescribeQueue, queue.settings.name.as_str()) {

@@ -21,6 +21,8 @@ use crate::consumers::{Call, Consumer, Place};
 
 /// A message that has failed needs an error, to tell it from one whose timeout has ended.
 const NO_ERROR: &str = "The consumer gave no reason.";
+/// An error does not count towards the size of its message, so it must be small.
+const ERROR_LIMIT_BYTES: usize = 1_024;
 
 struct FailInput {
     queue: request_fields::NameOrArn,
@@ -81,7 +83,8 @@ impl Handlers {
         let Some(found) = next.filter(|it| (it.sequence, it.target.0) == (sequence, receipt.target)) else {
             return Ok(None);
         };
-        let mut text = EventText::quoting("", Quotation::new(error), "");
+        let mut text =
+            EventText::quoting("", Quotation::new(&error[..error.floor_char_boundary(ERROR_LIMIT_BYTES)]), "");
         if let Some(key) = event_text::key_of(found.message.frame()) {
             text.protect(&self.services.crypto, view, found.message.bus(), key).await;
         }

@@ -30,6 +30,7 @@ const LIMIT_MESSAGES: u32 = 100;
 const READ_ROWS: usize = 10;
 /// Room for the error and the attributes of a message.
 const OVERHEAD_BYTES: usize = 8 << 10;
+const KEY_UNUSABLE: &str = "their key cannot be used now";
 
 fn check(_: &Authorized, request: PeekMessagesRequest) -> Result<(request_fields::NameOrArn, usize), Refusal> {
     let limit = at_most("MaxMessages", request.max_messages, LIMIT_MESSAGES)?;
@@ -87,9 +88,8 @@ impl Handlers {
         }
         let binding = FrameBinding::of_message(stored).ok_or("a newer version wrote them")?;
         let payload = self.services.crypto.decrypt(view, binding, stored.frame()).await;
-        let payload = payload.map_err(|error| {
-            if error.is_final() { "they cannot be decrypted" } else { "their key cannot be used now" }
-        })?;
+        let payload =
+            payload.map_err(|error| if error.is_final() { "they cannot be decrypted" } else { KEY_UNUSABLE })?;
         let mut message = self.readable(view, stored, row.sequence.0, payload).await;
         if let Some(id) = id_in_body(&message) {
             message.event_id = id;
@@ -113,14 +113,12 @@ impl Handlers {
         let mut failed_keys = Vec::new();
         for row in self.oldest_rows(&view, queue, limit).await? {
             let key = event_text::key_of(row.message.frame());
-            let peeked = match failed_keys.iter().find(|(failed, _)| *failed == key) {
-                Some((_, why)) => Err(*why),
-                None => self.peeked(&permit, &view, &row).await,
-            };
+            let peeked =
+                if failed_keys.contains(&key) { Err(KEY_UNUSABLE) } else { self.peeked(&permit, &view, &row).await };
             match peeked {
                 Ok(message) => response.messages.push(message),
                 Err(why) => {
-                    failed_keys.push((key, why));
+                    failed_keys.extend((why == KEY_UNUSABLE).then_some(key));
                     *left_out.entry(why).or_default() += 1;
                 }
             }

@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use prost::Message as _;
 
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
-    DescribeQueueStatusRequest, DescribeQueueStatusResponse, QueueConsumer, QueueCounts, QueueProblem, QueueStatus,
+    DescribeQueueStatusRequest, DescribeQueueStatusResponse, QueueConsumer, QueueProblem, QueueStatus,
 };
 use bascule_handlers::queues::check_key;
 use bascule_handlers::{ApiService, request_fields};
@@ -17,13 +18,14 @@ use bascule_ingress::handlers;
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::Millis;
-use bascule_model::uid::Uid;
+use bascule_model::uid::{ControlIndex, Uid};
 use bascule_permissions::operation::Operation;
 use bascule_ports::node_queries::{TOPIC_LIMIT_QUESTIONS, Topic};
 use bascule_slots::FairSlots;
 use bascule_view::{Queue, View};
 
-use super::{counts, require_owner};
+use super::counts::{self, Counted};
+use super::require_owner;
 use crate::Handlers;
 use crate::consumers::report::{self, Answer, Question, QueueReport, Report};
 use crate::consumers::{Place, QUEUE_LIMIT_CONSUMERS};
@@ -58,6 +60,21 @@ impl Default for Questions {
     }
 }
 
+type Sources = BTreeMap<Uid, BTreeSet<String>>;
+
+/// Keeps the dead-letter queues of the last view, because finding them reads every target.
+#[derive(Default)]
+pub(super) struct DeadLetterQueues(Mutex<Option<(ControlIndex, Arc<Sources>)>>);
+
+impl DeadLetterQueues {
+    fn of(&self, view: &View) -> Arc<Sources> {
+        let known = self.0.lock().clone().filter(|(index, _)| *index == view.index);
+        let (_, sources) = known.unwrap_or_else(|| (view.index, Arc::new(view.dead_letter_queues())));
+        *self.0.lock() = Some((view.index, Arc::clone(&sources)));
+        sources
+    }
+}
+
 /// The answers of the nodes to one question.
 #[derive(Default)]
 struct Answers {
@@ -76,7 +93,7 @@ impl Answers {
 struct Survey<'a> {
     view: &'a View,
     answers: Answers,
-    dead_letter_queues: BTreeMap<Uid, BTreeSet<String>>,
+    dead_letter_queues: Arc<Sources>,
     /// The messages in flight by consumer, if they were counted.
     held: Option<BTreeMap<u64, u32>>,
     now: Millis,
@@ -89,18 +106,19 @@ fn not_checked(why: &str) -> QueueStatus {
 
 impl Survey<'_> {
     /// `at` is the queue's position in the question.
-    fn status(&self, at: usize, queue: &Queue, (counts, bytes): (&QueueCounts, u64), limit: usize) -> QueueStatus {
+    fn status(&self, at: usize, queue: &Queue, &(ref counts, bytes): &Counted, limit: usize) -> QueueStatus {
         let consumers = report::merge(self.answers.about(at).flat_map(|it| it.consumers.iter().cloned()));
         let (settings, sources) = (&queue.settings, self.dead_letter_queues.get(&queue.uid));
         let (visible, in_flight) = (counts.visible_message_count(), counts.in_flight_message_count());
-        let is_at = |value: u64, limit: u64| limit > 0 && value >= limit;
+        // A send that does not fit is refused, so the size stays a little below its limit.
+        let count = visible + in_flight + counts.delayed_message_count();
+        let has_no_room = |used: u64, limit: u64| limit > 0 && count > 0 && used.saturating_add(used / count) > limit;
         let facts = Facts {
             settings,
             visible,
             in_flight,
-            waited_s: counts.oldest_message_age_seconds().saturating_sub(queue.delay_s.into()),
-            is_full: is_at(visible + in_flight + counts.delayed_message_count(), settings.max_messages)
-                || is_at(bytes, settings.max_bytes),
+            waited_s: self.answers.about(at).map(|it| it.longest_wait_ms / 1_000).max().unwrap_or_default(),
+            is_full: has_no_room(count, settings.max_messages) || has_no_room(bytes, settings.max_bytes),
             is_dead_letter_queue: sources.is_some(),
             has_key_problem: check_key(self.view, queue.uid).is_err()
                 || self.answers.about(at).any(|it| it.has_key_failure),
@@ -157,6 +175,7 @@ impl Handlers {
                 consumers: self.state.consumers.reports(queue.account, queue.uid, now),
                 hidden: hidden.collect(),
                 has_key_failure: self.state.key_failures.was_recent(queue.uid, now),
+                longest_wait_ms: self.services.leaders.longest_wait_ms_here(queue.uid),
             }
         };
         let queues =
@@ -186,25 +205,22 @@ impl Handlers {
         permit: &Authorized,
         view: &View,
         queues: &[&Arc<Queue>],
-        counts: &[QueueCounts],
+        counts: &[Counted],
     ) -> Vec<QueueStatus> {
         if queues.is_empty() {
             return Vec::new();
         }
         let question = Question { queues: queues.iter().map(|queue| queue.uid.0).collect(), ..Question::default() };
         let (answers, now) = (self.ask_nodes(permit, question).await, self.services.clock.wall());
-        let survey = Survey { view, answers, dead_letter_queues: view.dead_letter_queues(), held: None, now };
+        let survey =
+            Survey { view, answers, dead_letter_queues: self.state.dead_letter_queues.of(view), held: None, now };
         let mut statuses = Vec::new();
         for (at, (queue, counts)) in queues.iter().zip(counts).enumerate() {
             if !permit.may_on_queue(Operation::DescribeQueueStatus, queue.settings.name.as_str()) {
                 statuses.push(not_checked("the caller may not bascule:DescribeQueueStatus on it"));
                 continue;
             }
-            // A listing's counts have no size.
-            let needs_size = queue.settings.max_bytes > 0 && counts.visible_message_count() > 0;
-            let counted = if needs_size { self.count_messages(queue.uid).await.ok() } else { None };
-            let bytes = counted.and_then(|it| it.message_bytes).unwrap_or_default();
-            statuses.push(survey.status(at, queue, (counts, bytes), LISTED_LIMIT_CONSUMERS));
+            statuses.push(survey.status(at, queue, counts, LISTED_LIMIT_CONSUMERS));
         }
         statuses
     }
@@ -230,13 +246,11 @@ impl Handlers {
             false => self.ask_nodes(&permit, Question { places, ..Question::default() }).await,
         };
         let (held, now) = (Some(report::count_held(&holders.list)), self.services.clock.wall());
-        let survey = Survey { view: &view, answers, dead_letter_queues: view.dead_letter_queues(), held, now };
-        let (counts, bytes) = match &counted {
-            Ok(counted) => (counts::known(counted), counted.message_bytes.unwrap_or_default()),
-            Err(_) => (counts::unanswered(), 0),
-        };
-        let status = survey.status(0, &queue, (&counts, bytes), QUEUE_LIMIT_CONSUMERS);
-        Ok(DescribeQueueStatusResponse { counts: Some(counts), status: Some(status) })
+        let survey =
+            Survey { view: &view, answers, dead_letter_queues: self.state.dead_letter_queues.of(&view), held, now };
+        let counted = counted.as_ref().map_or_else(|_| counts::unanswered(), counts::known);
+        let status = survey.status(0, &queue, &counted, QUEUE_LIMIT_CONSUMERS);
+        Ok(DescribeQueueStatusResponse { counts: Some(counted.0), status: Some(status) })
     }
 }
 

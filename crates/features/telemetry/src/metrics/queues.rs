@@ -1,8 +1,7 @@
 //! Turns the samples of queues into values of periods, and into gauges for Prometheus.
 
-use std::cell::LazyCell;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bascule_ingress::ports::metrics::{Level, Metric};
 use bascule_model::shares::in_turns;
@@ -31,9 +30,13 @@ fn tallies(backlog: &QueueBacklog, is_dead_letter_queue: bool) -> Vec<(Slot, Tal
 }
 
 /// Adds one sample of a group. A queue that is not in it has no messages there.
-pub(super) fn count(store: &mut Store, view: &View, GroupBacklog { group, queues, .. }: &GroupBacklog) {
+pub(super) fn count(
+    store: &mut Store,
+    view: &View,
+    GroupBacklog { group, queues, .. }: &GroupBacklog,
+    dead_letter_queues: &BTreeMap<Uid, BTreeSet<String>>,
+) {
     store.add_to_node(Slot::samples(Level::Queue).in_group(group.0));
-    let dead_letter_queues = LazyCell::new(|| view.dead_letter_queues());
     for backlog in queues.iter() {
         let Some(account) = view.queue_by_uid(backlog.queue).map(|queue| queue.account) else { continue };
         let in_group = tallies(backlog, dead_letter_queues.contains_key(&backlog.queue))

@@ -396,7 +396,12 @@ fn a_queue_has_a_value_only_when_every_group_was_sampled() {
     // A sample of rules alone, as older builds took it, says nothing about queues.
     old.sample(2, 0, 0);
     for (node, group, visible, age_ms) in [(&old, 1, 30, 4_000), (&new, 1, 30, 9_000), (&new, 2, 8, 2_000)] {
-        queues::count(&mut node.store.lock(), &node.view, &queue_sample(group, 0, visible, age_ms));
+        queues::count(
+            &mut node.store.lock(),
+            &node.view,
+            &queue_sample(group, 0, visible, age_ms),
+            &Default::default(),
+        );
     }
     for (metric, queue, expected) in [
         (Metric::ApproximateNumberOfMessagesVisible, "q0", 38.0),
