@@ -290,7 +290,7 @@ schema_suite() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/python deploy/release \
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/guides clients/python deploy/release \
         examples/python examples/shop scripts/site \
         tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
 }
@@ -796,7 +796,10 @@ client_programs() {
 }
 
 rust_driver() {
-    compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver
+    # The programs in the guides are compiled with the libraries that this file lists.
+    export BASCULE_RUST_BUILD="$run/rust-driver.json"
+    compile build --locked $PROGRAM_PACKAGES -p bascule-api --features bascule-api/client --example conformance_driver \
+        --message-format json-render-diagnostics >"$BASCULE_RUST_BUILD"
     ln "$CARGO_TARGET_DIR/debug/examples/conformance_driver" "$run/conformance_driver"
     export BASCULE_RUST_DRIVER="$run/conformance_driver"
 }

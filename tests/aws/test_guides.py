@@ -1,76 +1,78 @@
-"""Runs the section "Example" of each guide against a development node, and compares the output with the page's.
+"""Runs Getting started and the guides on a development node, and compares the output with the pages'."""
 
-`sh` blocks run in one shell. A block after a line that ends with "`NAME.EXT`:" is saved as that file. Each line of a
-`text` block must be in the output, where `…` stands for any text.
-"""
-
-import contextlib
 import os
 import re
-import signal
-import socket
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from guide_pages import DOCS, blocks, free_ports, pages_under, script, shell, with_ports
 from harness.daemon import ISOLATION, Daemon
 
-TREE = Path(__file__).parents[2]
-BLOCK = re.compile(r"(?:`([\w./-]+\.\w+)`:\n\n)?^```(\w+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
-GUIDES = re.findall(r"\]\((.+?)\)", (TREE / "docs/SUMMARY.md").read_text().split("# Guides\n")[1].split("\n# ")[0])
+START = "start/getting-started.md"
+GUIDES = pages_under("Guides")
 # A client that ignores its endpoint then fails, instead of calling AWS.
 NO_WAY_OUT = {
     "https_proxy": "http://127.0.0.1:1",
     "http_proxy": "http://127.0.0.1:1",
     "no_proxy": "127.0.0.1,localhost",
 }
+ADD_CONTEXT = "bascule context add dev --file ~/bascule-dev/context.toml\n"
+END_OF_PAGE = "the page has ended"
+# A reader pauses between pages, so the messages that a page has left hidden come back.
+PAUSE = f"""
+while bascule queue list -o json | grep -E '"(InFlight|Delayed)MessageCount": [1-9]' >/dev/null; do sleep 1; done
+echo '{END_OF_PAGE}'
+"""
 
 
-def example(page):
-    """Returns the script of a page's example, and the output that the page shows."""
-    section = (TREE / "docs" / page).read_text().split("\n## Example\n")[1].split("\n## ")[0]
-    script, shown = "set -eo pipefail\n", ""
-    for name, language, text in BLOCK.findall(section):
-        if language == "text":
-            shown += text
-        elif name:
-            script += f"mkdir -p $(dirname {name}); cat >{name} <<'END_OF_FILE'\n{text}END_OF_FILE\n"
-        else:
-            assert language == "sh", f"a `{language}` block is neither run nor saved"
-            script += text
-    return script, shown
+def blocks_of(page):
+    """The tests start the development node themselves."""
+    return [it for it in blocks((DOCS / page).read_text()) if it.text != "basculed dev --data ~/bascule-dev\n"]
 
 
-def run(script, home):
-    """Runs the script, ends what it left in the background, and returns its output."""
+def follow(pages, daemon, home):
+    """Follows the pages in one shell, and checks the output of each."""
+    (home / "bascule-dev").symlink_to(daemon.folder)
     programs = [Path(os.environ["BASCULE"]).parent, Path(sys.executable).parent, os.environ["PATH"]]
     env = ISOLATION | NO_WAY_OUT | {"HOME": str(home), "PATH": os.pathsep.join(map(str, programs))}
-    with (home / "output").open("w") as output:
-        streams = {"stdin": subprocess.DEVNULL, "stdout": output, "stderr": output}
-        shell = subprocess.Popen(["bash", "-c", script], cwd=home, env=env, start_new_session=True, **streams)
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            shell.wait(300)
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(shell.pid, signal.SIGKILL)
-    printed = (home / "output").read_text()
-    assert shell.wait() == 0, printed
-    return printed
+    commands = ("" if START in pages else ADD_CONTEXT) + "".join(script(blocks_of(page)) + PAUSE for page in pages)
+    with free_ports() as ports, shell(with_ports(commands, ports), home, env) as output:
+        for page, printed in zip(pages, output.split(END_OF_PAGE)[:-1], strict=True):
+            shown = "".join(block.text for block in blocks_of(page) if block.language == "text")
+            assert shown, f"{page} shows no output"
+            for part in re.split("[\n…]", shown):
+                assert part.strip() in printed, f"the output of {page} lacks `{part}`:\n{printed}"
 
 
 @pytest.mark.parametrize("page", GUIDES)
-def test_the_example_works_as_printed(page, tmp_path):
-    script, shown = example(page)
-    assert shown, "the example shows no output"
-    emulator = ["--emulator"] if "127.0.0.1:4566" in script else []
-    with Daemon(tmp_path, *emulator) as daemon, socket.socket() as receiver:
-        # Holds the port for the example's receiver, which can still bind it.
-        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        receiver.bind(("127.0.0.1", 0))
-        ports = {"8080": str(receiver.getsockname()[1]), "4566": daemon.endpoint.rsplit(":", 1)[1]}
-        script = re.sub(r"\b(8080|4566)\b", lambda port: ports[port[0]], script)
-        (tmp_path / "bascule-dev").symlink_to(daemon.folder)
-        printed = run(f"bascule context add dev --file ~/bascule-dev/context.toml\n{script}", tmp_path)
-    for part in re.split("[\n…]", shown):
-        assert part.strip() in printed, printed
+def test_each_guide_works_alone(page, tmp_path):
+    with Daemon(tmp_path) as daemon:
+        follow([page], daemon, tmp_path)
+
+
+def test_the_guides_work_one_after_another_on_one_node(tmp_path):
+    with Daemon(tmp_path) as daemon:
+        follow([START, *GUIDES], daemon, tmp_path)
+        # Each page consumes its own events, so a message that is left came from another page.
+        queues = daemon.bascule("queue", "list")["Queues"]
+        assert queues
+        assert [queue["Name"] for queue in queues if queue["VisibleMessageCount"]] == []
+
+
+def claimed(page):
+    """Returns what a page creates in the reader's account, and the sources that it selects on the default bus."""
+    commands = "".join(block.text for block in blocks((DOCS / page).read_text()) if block.language == "sh")
+    lines = [line for line in commands.replace("\\\n", "").splitlines() if not re.search(r"--bus (?!default)", line)]
+    text = "\n".join(lines)
+    names = re.findall(r"^bascule (?!event |target )([\w-]+) (?:create|put) ([\w./-]+)", text, re.MULTILINE)
+    sources = re.findall(r""" rule put .*"source":\["(\w+)"\]""", text)
+    return {*names, *(("source", source) for source in sources)}
+
+
+@pytest.mark.parametrize("guide", GUIDES)
+def test_no_other_page_takes_the_names_or_events_of_a_guide(guide):
+    assert ("queue", "orders") in claimed(START)
+    others = [page for page in [START, *GUIDES, *pages_under("Features")] if page != guide]
+    assert {page: both for page in others if (both := claimed(guide) & claimed(page))} == {}
