@@ -11,14 +11,7 @@ use bascule_tests::binaries::Program;
 pub type Help = BTreeMap<String, String>;
 
 pub fn subcommands(help: &str) -> impl Iterator<Item = &str> {
-    let lists = help
-        .split(
-            "
-
-",
-        )
-        .map(str::lines)
-        .filter_map(|mut it| is_heading(it.next()?).then_some(it));
+    let lists = help.split("\n\n").map(str::lines).filter_map(|mut it| is_heading(it.next()?).then_some(it));
     let rows = lists.flatten().filter(|line| !line.starts_with("   "));
     rows.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help")
 }

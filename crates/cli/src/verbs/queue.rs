@@ -19,6 +19,7 @@ use bascule_cli_io::output::queue;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::{commands, report};
+use crate::verbs::service_destination::trimmed;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, required_field};
 
 pub mod consume;
@@ -43,14 +44,15 @@ commands! {
         #[arg(long, value_name = "SECONDS")]
         message_retention: Option<u32>,
         /// Dead-letter queue for messages that were received too often
-        #[arg(long, value_name = "ARN", requires = "max_receive_count")]
+        #[arg(long, value_name = "QUEUE|ARN", requires = "max_receive_count")]
         redrive_arn: Option<String>,
         /// Number of receives after which a message moves to the dead-letter queue, 1 to 1,000
         #[arg(long, value_name = "COUNT", requires = "redrive_arn")]
         max_receive_count: Option<u32>,
-        /// Which queues may use this one as their dead-letter queue: `all`, `none`, or up to 10 ARNs separated by commas [default: all]
-        #[arg(long, value_name = "QUEUES", value_parser = allowed_sources)]
-        redrive_allow: Option<RedriveAllowPolicy>,
+        /// Which queues may use this one as their dead-letter queue: `all`, `none`, or up to 10 separated by commas
+        /// [default: all]
+        #[arg(long, value_name = "all|none|QUEUE|ARN", value_delimiter = ',', value_parser = trimmed)]
+        redrive_allow: Option<Vec<String>>,
         /// Maximum number of messages; deliveries to a full queue are retried and eventually become dead letters [default:
         /// unlimited]
         #[arg(long, value_name = "COUNT", default_value_t = 0, hide_default_value = true)]
@@ -77,12 +79,12 @@ commands! {
         #[arg(long = "tag", value_name = "KEY=VALUE")]
         tags: Vec<String>,
         /// Name, ARN or `alias/NAME` of the queue's own encryption key [default: events keep the key of their bus]
-        #[arg(long, value_name = "KEY", default_value = "", hide_default_value = true)]
+        #[arg(long, value_name = "KEY|ALIAS|ARN", default_value = "", hide_default_value = true)]
         kms_key_identifier: String,
     } writing CreateQueueRequest {
         name, visibility_timeout_seconds: visibility_timeout, message_retention_seconds: message_retention,
         max_messages, max_bytes, redrive_policy: redrive_arn.map(|arn| redrive(arn, max_receive_count)),
-        redrive_allow_policy: redrive_allow, delay_seconds: delay.unwrap_or_default(),
+        redrive_allow_policy: redrive_allow.map(allowed_sources), delay_seconds: delay.unwrap_or_default(),
         receive_wait_seconds: receive_wait.unwrap_or_default(),
         content_based_deduplication: content_based_deduplication.unwrap_or_default(),
         deduplication_scope: deduplication_scope.unwrap_or_default(),
@@ -125,7 +127,7 @@ commands! {
         #[arg(long, value_name = "SCOPE", value_parser = ["queue", "messageGroup"])]
         deduplication_scope: Option<String>,
         /// The queue that gets messages which were received too often.
-        #[arg(long, value_name = "ARN", requires = "max_receive_count")]
+        #[arg(long, value_name = "QUEUE|ARN", requires = "max_receive_count")]
         redrive_arn: Option<String>,
         /// How often a message can be received before it moves there, 1 to 1000.
         #[arg(long, value_name = "COUNT", requires = "redrive_arn")]
@@ -133,16 +135,17 @@ commands! {
         /// Remove the redrive policy.
         #[arg(long, conflicts_with = "redrive_arn")]
         no_redrive: bool,
-        /// Which queues may use this one as their dead-letter queue: `all`, `none`, or up to 10 ARNs separated by commas
-        #[arg(long, value_name = "QUEUES", value_parser = allowed_sources)]
-        redrive_allow: Option<RedriveAllowPolicy>,
+        /// Which queues may use this one as their dead-letter queue: `all`, `none`, or up to 10 separated by commas
+        #[arg(long, value_name = "all|none|QUEUE|ARN", value_delimiter = ',', value_parser = trimmed)]
+        redrive_allow: Option<Vec<String>>,
         /// Name, ARN or `alias/NAME` of the encryption key for new messages; empty for none
-        #[arg(long, value_name = "KEY")]
+        #[arg(long, value_name = "KEY|ALIAS|ARN")]
         kms_key_identifier: Option<String>,
     } writing UpdateQueueRequest {
         queue_name: name, visibility_timeout_seconds: visibility_timeout, message_retention_seconds: message_retention,
         max_messages, max_bytes, delay_seconds: delay, receive_wait_seconds: receive_wait, max_message_bytes,
-        kms_key_identifier, redrive_allow_policy: redrive_allow, content_based_deduplication, deduplication_scope,
+        kms_key_identifier, redrive_allow_policy: redrive_allow.map(allowed_sources), content_based_deduplication,
+        deduplication_scope,
         redrive_policy: redrive_arn.or(no_redrive.then(String::new)).map(|arn| redrive(arn, max_receive_count))
     } => report("queue", &name, "changed");
     /// List the account's queues with their message counts, consumers and problems
@@ -248,14 +251,13 @@ fn redrive(dead_letter_target_arn: String, max_receive_count: Option<u32>) -> Re
     RedrivePolicy { dead_letter_target_arn, max_receive_count: max_receive_count.unwrap_or_default() }
 }
 
-fn allowed_sources(text: &str) -> Result<RedriveAllowPolicy, String> {
-    let (permission, source_queue_arns) = match text {
-        "all" => ("allowAll", Vec::new()),
-        "none" => ("denyAll", Vec::new()),
-        _ if text.starts_with("arn:") => ("byQueue", text.split(',').map(|arn| arn.trim().to_owned()).collect()),
-        _ => return Err("expected `all`, `none`, or ARNs of queues separated by commas".to_owned()),
+fn allowed_sources(queues: Vec<String>) -> RedriveAllowPolicy {
+    let (permission, source_queue_arns) = match queues.as_slice() {
+        [word] if word == "all" => ("allowAll", Vec::new()),
+        [word] if word == "none" => ("denyAll", Vec::new()),
+        _ => ("byQueue", queues),
     };
-    Ok(RedriveAllowPolicy { redrive_permission: permission.to_owned(), source_queue_arns })
+    RedriveAllowPolicy { redrive_permission: permission.to_owned(), source_queue_arns }
 }
 
 /// Which queues to list.

@@ -18,9 +18,6 @@ use crate::verbs::{CliContext, Noun};
 
 /// Returns the names that an argument takes, if its value name says that it takes any.
 pub fn accepted_by(argument: &Arg) -> Option<&'static Accepted> {
-    if argument.get_id() == "redrive_arn" {
-        return Some(&accepted::QUEUE);
-    }
     let value_name = argument.get_value_names()?.first()?;
     accepted::ALL.iter().copied().find(|it| value_name == it.value_name)
 }

@@ -40,7 +40,7 @@ commands! {
     /// Add a statement that lets other accounts use a queue
     Add {
         /// An account to allow; can be repeated
-        #[arg(long = "account-id", value_name = "ACCOUNT", required = true)]
+        #[arg(long = "account-id", value_name = "ACCOUNT|ID", required = true)]
         account_ids: Vec<String>,
         /// An action such as `SendMessage`, or `*` for all that can be shared; can be repeated
         #[arg(long = "action", value_name = "ACTION", required = true)]
