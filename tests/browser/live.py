@@ -60,6 +60,7 @@ class Live:
         expect(field).to_have_value("shop.chxe")
         expect(page.get_by_label("Outcome")).to_have_value("failed")
         assert page.evaluate("scrollY") == 40
+        expect(page.locator("code.preview").first).to_contain_text("order")
 
         # The last row is the first to leave the list.
         link = page.locator("td.id a").last.element_handle()
@@ -67,7 +68,7 @@ class Live:
         self.update_until_rows_have_moved()
         assert link.evaluate("it => it == document.activeElement")
 
-        page.locator("code.preview").last.select_text()
+        page.locator("td.event strong").last.select_text()
         selected = page.evaluate("getSelection().toString()")
         self.update_until_rows_have_moved()
         assert selected and page.evaluate("getSelection().toString()") == selected

@@ -14,7 +14,6 @@
   const ITEMS = "tr, li, .card, details, section, figure, form";
   const MARKS = "[data-key], h2, figcaption, summary, a[href], [name]";
   const FIELDS = "input:not([type=hidden]), select, textarea";
-  const KEPT = "[data-keep][id]";
 
   /** The disclosures that the user has clicked. @type {WeakSet<Element>} */
   const clicked = new WeakSet();
@@ -53,7 +52,7 @@
     if (old.isEqualNode(fresh)) return;
     if (!(old instanceof Element && fresh instanceof Element)) {
       if (!isSelected(old)) old.nodeValue = fresh.nodeValue;
-    } else if (!old.matches(`${KEPT}, ${FIELDS}`)) {
+    } else if (!old.matches(FIELDS) && !fresh.hasAttribute("data-keep")) {
       for (const name of new Set([...old.getAttributeNames(), ...fresh.getAttributeNames()])) {
         const value = fresh.getAttribute(name);
         if (name === "open" || value === old.getAttribute(name)) continue;
@@ -152,7 +151,8 @@
 
     /** Returns why the page is not up to date, or else empty text. */
     async load() {
-      const [headers, signal] = [{ "bascule-update": "1" }, AbortSignal.timeout(TIMEOUT_MS)];
+      const headers = { "bascule-update": this.page.dataset.shown || "none" };
+      const signal = AbortSignal.timeout(TIMEOUT_MS);
       const response = await fetch(location.href, { headers, redirect: "manual", signal });
       const loaded = new DOMParser().parseFromString(await response.text(), "text/html");
       if (response.status >= 500 || response.status === 429) {
@@ -162,13 +162,14 @@
       const [fresh, control] = [loaded.getElementById("page"), loaded.getElementById("updates")];
       // Without a session, the node answers with a redirect or the login page.
       this.hasEnded = fresh === null;
-      if (fresh === null || this.isPaused) return "";
+      if (fresh === null || this.isPaused || loaded.getElementById("unchanged")) return "";
       if (control === null || fresh.dataset.status !== this.page.dataset.status) {
         // The resource is gone or forbidden, or an error is over. That is another page, with nothing to keep.
         location.reload();
         return "";
       }
       mergeChildren(this.page, fresh);
+      this.page.dataset.shown = fresh.dataset.shown;
       this.control.dataset.seconds = control.dataset.seconds;
       document.dispatchEvent(new Event("updated"));
       return "";

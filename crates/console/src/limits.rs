@@ -20,6 +20,10 @@ pub(crate) const UPDATE_INTERVAL_SECONDS: u32 = 5;
 pub(crate) const FAILED_UPDATE_INTERVAL_SECONDS: u32 = 30;
 /// How long the updates of a page are only counted in the audit log, before one gets full records again.
 pub(crate) const REPEATS_LIMIT_MS: u64 = 15 * 60_000;
+/// A read of events' content always gets its own audit record. The updates of a page may make one in this time.
+pub(crate) const CONTENT_READ_LIMIT_MS: u64 = 15_000;
+/// How many such reads a page may make ahead of that rate.
+pub(crate) const CONTENT_READS_LIMIT_COUNT: u64 = 12;
 /// Pages whose loads a session remembers. The next update of any other page counts as a new load.
 pub(crate) const LOADS_LIMIT_PAGES: usize = 32;
 /// Denied calls that are remembered for one page. After that, a denial stops all updates of its operation.

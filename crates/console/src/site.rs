@@ -28,6 +28,9 @@ use crate::tickets::Tickets;
 use crate::visit::Visit;
 use crate::{Options, pages, rights, session_path};
 
+/// The page of an event reads it even if nothing has changed, so it gets half the rate of other pages.
+const EVENT_PAGE_READS: u64 = 2;
+
 pub(crate) struct Console {
     pub(crate) api: Arc<SignedApi>,
     pub(crate) links: Arc<ConsoleLinks>,
@@ -153,6 +156,10 @@ impl Console {
             (Some(form), _) if !is_own(form) => Err(foreign_form()),
             (Some(_), "/logout") => return self.log_out(request, &session.identity, None).await,
             (_, path) if path.starts_with(actions::PATH_PREFIX) => actions::answer(&visit).await,
+            // All of this page comes with the event's content, and no other call says whether it has changed.
+            (None, "/event") if !visit.should_read_content(None, EVENT_PAGE_READS) => {
+                Ok(Answer::Page(Page::unchanged()))
+            }
             _ => pages::page(&visit).await.map(Answer::Page),
         };
         let (status, mut page) = match answer {

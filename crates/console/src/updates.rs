@@ -10,9 +10,12 @@ use bascule_api::status::Refusal;
 use bascule_keyring::signature::sha256_hex;
 use bascule_model::time::BootMillis;
 
-use crate::limits::{DENIALS_LIMIT_COUNT, LOADS_LIMIT_PAGES, PAGE_DENIALS_LIMIT_COUNT, REPEATS_LIMIT_MS};
+use crate::limits::{
+    CONTENT_READ_LIMIT_MS, CONTENT_READS_LIMIT_COUNT, DENIALS_LIMIT_COUNT, LOADS_LIMIT_PAGES, PAGE_DENIALS_LIMIT_COUNT,
+    REPEATS_LIMIT_MS,
+};
 
-/// `assets/updates.js` sends it.
+/// `assets/updates.js` sends it. Its value is the digest of the content that the page shows.
 pub(crate) const UPDATE_HEADER: &str = "bascule-update";
 
 /// These differ from one update to the next, and no policy can depend on them.
@@ -48,13 +51,15 @@ pub(crate) struct Load {
     since: BootMillis,
     /// The operations that have succeeded with an audit record of their own.
     recorded: BTreeSet<&'static str>,
+    /// When the reads of content so far are within their rate again.
+    content_paid_at: BootMillis,
     /// By operation and fingerprint. An empty fingerprint stands for all calls of the operation.
     denied: BTreeMap<(&'static str, String), Refusal>,
 }
 
 impl Load {
     pub(crate) const fn new(now: BootMillis) -> Self {
-        Self { since: now, recorded: BTreeSet::new(), denied: BTreeMap::new() }
+        Self { since: now, recorded: BTreeSet::new(), content_paid_at: now, denied: BTreeMap::new() }
     }
 
     pub(crate) fn is_recorded(&self, operation: &str) -> bool {
@@ -71,6 +76,16 @@ impl Load {
         }
         let find = |fingerprint| self.denied.get(&(call.operation, fingerprint));
         find(call.fingerprint()).or_else(|| find(String::new())).cloned()
+    }
+
+    /// Counts reads of events' content, if their rate allows them.
+    pub(crate) fn take_content_reads(&mut self, count: u64, now: BootMillis) -> bool {
+        let ahead_ms = self.content_paid_at.since(now) + count * CONTENT_READ_LIMIT_MS;
+        let is_allowed = ahead_ms <= CONTENT_READS_LIMIT_COUNT * CONTENT_READ_LIMIT_MS;
+        if is_allowed {
+            self.content_paid_at = BootMillis(now.0 + ahead_ms);
+        }
+        is_allowed
     }
 
     pub(crate) fn note_success(&mut self, operation: &'static str) {
@@ -95,7 +110,7 @@ impl Loads {
         Some(if now.since(load.since) < REPEATS_LIMIT_MS {
             load
         } else {
-            Load { denied: load.denied, ..Load::new(now) }
+            Load { since: now, recorded: BTreeSet::new(), ..load }
         })
     }
 
@@ -146,6 +161,22 @@ mod tests {
             let load = loads.resume("/bus", BootMillis(now)).unwrap();
             assert_eq!([load.is_recorded("ListRules"), load.is_recorded("ListQueues")], [is_recorded, false]);
             assert!(load.denial(&metrics("1", 0)).is_some());
+        }
+    }
+
+    #[test]
+    fn content_is_read_in_a_burst_and_then_at_a_steady_rate() {
+        let mut load = Load::new(BootMillis(0));
+        for (now, count, expected) in [
+            (0, 10, true),
+            (0, 3, false),
+            (0, 2, true),
+            (14_999, 1, false),
+            (15_000, 1, true),
+            (900_000, 12, true),
+            (900_000, 1, false),
+        ] {
+            assert_eq!(load.take_content_reads(count, BootMillis(now)), expected, "{now} {count}");
         }
     }
 

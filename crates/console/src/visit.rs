@@ -10,6 +10,7 @@ use bascule_api::iam::v1::GetCallerIdentityRequest;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_ingress::signed::{ApiRequest, Browser};
+use bascule_keyring::signature::sha256_hex;
 use bascule_model::ambient::PortFuture;
 use bascule_model::time::{BootMillis, Millis};
 
@@ -20,6 +21,7 @@ use crate::site::{Console, Parsed};
 use crate::updates::{Call, Load, UPDATE_HEADER};
 
 const PAGE_TOKEN: &str = "page";
+const DIGEST_DIGITS: usize = 16;
 
 pub(crate) struct Visit<'a> {
     console: &'a Console,
@@ -31,6 +33,8 @@ pub(crate) struct Visit<'a> {
     earlier: Option<Load>,
     /// The same, with what this visit meets.
     load: Mutex<Load>,
+    /// The digest of the events whose content the browser shows.
+    pub(crate) shown: Mutex<String>,
     was_refused: AtomicBool,
     /// A call has failed in a way that the next update will try again.
     has_failed: AtomicBool,
@@ -41,6 +45,7 @@ impl<'a> Visit<'a> {
         let (began, is_asked) = (console.clock.boot(), is_asking_for_update(request));
         let earlier = is_asked.then(|| session.loads.lock().resume(&own_url(request), began)).flatten();
         let load = Mutex::new(earlier.clone().unwrap_or_else(|| Load::new(began)));
+        let shown = request.headers.get(UPDATE_HEADER).and_then(|value| value.to_str().ok());
         Self {
             console,
             request,
@@ -49,6 +54,7 @@ impl<'a> Visit<'a> {
             began,
             earlier,
             load,
+            shown: Mutex::new(format!("{:.DIGEST_DIGITS$}", shown.unwrap_or_default())),
             was_refused: AtomicBool::new(false),
             has_failed: AtomicBool::new(false),
         }
@@ -67,6 +73,19 @@ impl<'a> Visit<'a> {
     /// Whether this is an update, and no earlier visit of the page was denied a call of this type.
     pub(crate) fn was_never_denied<Q: ApiRequest>(&self) -> bool {
         self.earlier.as_ref().is_some_and(|load| !load.has_denials(Q::OPERATION.name()))
+    }
+
+    /// Whether to make `count` calls that show the content of events. Each gets its own audit record, so an update
+    /// makes them at a limited rate, and only if `state` has changed. That is what the page knows without them.
+    pub(crate) fn should_read_content(&self, state: Option<&str>, count: u64) -> bool {
+        let digest = state.map(|state| format!("{:.DIGEST_DIGITS$}", sha256_hex(state.as_bytes())));
+        let mut shown = self.shown.lock();
+        let should = !self.is_update()
+            || (digest.as_ref() != Some(&*shown) && self.load.lock().take_content_reads(count, self.began));
+        if should {
+            *shown = digest.unwrap_or_default();
+        }
+        should
     }
 
     /// Lets later updates of this page build on this visit.

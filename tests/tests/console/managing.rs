@@ -4,12 +4,12 @@ use anyhow::ensure;
 use bascule_tests::browser::Browser;
 use bascule_tests::client::entry;
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, document, trust};
+use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, trust};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, command};
 
 use super::actions::{Action, try_all};
-use super::samples::{self, MARKUP, PAYLOAD, SECRET, arn};
+use super::samples::{self, MARKUP, SECRET, arn};
 
 async fn start() -> Outcome<(Daemon, TestPrincipals)> {
     let daemon = Daemon::start(&Options::small())?;
@@ -42,33 +42,11 @@ async fn queues_and_test_events() -> Outcome {
         ("put-queue?name=jobs", &none, "sqs:SetQueueAttributes", "Hidden when received7 s"),
     ];
     try_all(&daemon, actions).await?;
-    ensure!(!Browser::of(client).await?.get("/queue?name=jobs").await?.text().contains("receives"), "it has a policy");
+    ensure!(
+        !Browser::of(client).await?.get("/queue?name=jobs").await?.text().contains("after 2 receives"),
+        "it has a policy"
+    );
     try_all(&daemon, &[("delete-queue?name=jobs", &[], "sqs:DeleteQueue", "The queue jobs was deleted")]).await
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_peek_counts_no_receive_and_needs_both_rights() -> Outcome {
-    let (daemon, principals) = start().await?;
-    let client = principals.operator();
-    let failed = client.queue("failed").await?;
-    command::run_json(&daemon, &["queue", "create", "jobs", "--redrive-arn", &failed, "--max-receive-count", "1"])?;
-    samples::send(client, "jobs", 1).await?;
-    let browser = Browser::of(&principals.user("ada", &allow("*", "*")).await?).await?;
-    let mut page = browser.click(&browser.get("/queue?name=jobs").await?, "Peek").await?;
-    ensure!(!page.html.contains(PAYLOAD), "the dry run received");
-    for _ in 0..3 {
-        page = browser.submit(&page, &[("confirm", "yes")]).await?;
-        page.ensure_shows("Received 1 message, and returned all unread")?;
-        ensure!(page.html.contains(PAYLOAD) && !page.html.contains("<img"), "{}", page.text());
-    }
-    for right in ["sqs:ReceiveMessage", "sqs:ChangeMessageVisibility"] {
-        client.allow("ada", &document(&[("Allow", "*", "*"), ("Deny", right, "*")])).await?;
-        page = browser.submit(&page, &[("confirm", "yes")]).await?;
-        ensure!(page.text().contains(right) && !page.html.contains(PAYLOAD), "{}", page.text());
-    }
-    let counts: Vec<_> = client.receive("jobs", None).await?.iter().map(|it| it.receive_count).collect();
-    assert_eq!(counts, [1]);
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -60,7 +60,8 @@ async fn markup_stays_text_and_payloads_need_their_right() -> Outcome {
     let showing = |text: &str| pages.iter().filter(|page| page.text().contains(text)).count();
     ensure!(pages.len() > 70 && showing(MARKUP) > 8 && showing(PAYLOAD) > 1, "{} {}", pages.len(), showing(MARKUP));
 
-    let no_payloads = document(&[("Allow", "*", "*"), ("Deny", "bascule:GetEvent", "*")]);
+    let no_payloads =
+        document(&[("Allow", "*", "*"), ("Deny", "bascule:GetEvent", "*"), ("Deny", "sqs:ReceiveMessage", "*")]);
     for page in crawl(&Browser::of(&principals.user("ada", &no_payloads).await?).await?, &starts).await? {
         ensure!(!page.html.contains(PAYLOAD), "{} shows the payload", page.url);
     }

@@ -1,5 +1,7 @@
 //! What the updates of pages leave in the audit log, and that they end with the session.
 
+use std::time::Instant;
+
 use anyhow::ensure;
 use bascule_tests::browser::{Browser, Page};
 use bascule_tests::client::Client;
@@ -13,7 +15,12 @@ use super::samples::{self, TARGET};
 const UPDATES: usize = 10;
 
 async fn update(browser: &Browser, url: &str) -> Outcome<Page> {
-    browser.send(url, None, &[("bascule-update", "1")]).await
+    browser.send(url, None, &[("bascule-update", "none")]).await
+}
+
+/// The digest that the browser sends with its next update.
+fn shown(page: &Page) -> String {
+    page.html.split("data-shown=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap_or_default().to_owned()
 }
 
 /// The records of single calls that `ada` has made in the console. A summary has a count.
@@ -57,19 +64,28 @@ async fn updates_add_no_record_for_each_call_and_repeat_no_denial() -> Outcome {
     for policy in [allow("*", "*"), few] {
         operator.allow("ada", &policy).await?;
         let (browser, mut live) = (Browser::of(&ada).await?, Vec::new());
+        let began = Instant::now();
         for url in pages {
-            live.extend(browser.get(url).await?.html.contains("id=\"updates\"").then_some(url));
+            let page = browser.get(url).await?;
+            live.extend(page.html.contains("id=\"updates\"").then(|| (url, shown(&page))));
         }
         ensure!(live.len() > pages.len() / 2, "only these update: {live:?}");
         let before = records(operator).await?.len();
-        for url in live.iter().cycle().take(live.len() * UPDATES) {
-            ensure!(update(&browser, url).await?.status == 200, "{url}");
+        for _ in 0..UPDATES {
+            for (url, digest) in &mut live {
+                let page = browser.send(url, None, &[("bascule-update", digest.as_str())]).await?;
+                ensure!(page.status == 200, "{url}");
+                *digest = shown(&page);
+            }
         }
         let after = records(operator).await?;
-        let added: Vec<_> =
-            after[..after.len() - before].iter().map(|it| (&it["eventName"], &it["errorCode"])).collect();
+        let added = after[..after.len() - before].iter().map(|it| (&it["eventName"], &it["errorCode"]));
+        let (explained, others): (Vec<_>, Vec<_>) = added.partition(|(name, _)| **name == "ExplainEvent");
+        // Six reads of the event's page come at once, then two a minute. The target's page can add one a minute.
+        let allowed = 8 + began.elapsed().as_secs() as usize / 15;
+        ensure!(explained.len() <= allowed, "{} reads of content", explained.len());
         // Data that arrives later, such as the first latency, makes a page call something for the first time.
-        ensure!(added.len() < UPDATES && added.iter().all(|(_, error)| error.is_null()), "{added:?}");
+        ensure!(others.len() < UPDATES && others.iter().all(|(_, error)| error.is_null()), "{others:?}");
     }
     Ok(())
 }

@@ -76,6 +76,11 @@ impl Page {
         self
     }
 
+    /// The answer to an update that leaves the whole page as it is.
+    pub(crate) fn unchanged() -> Self {
+        Self::new("Unchanged", html! { #unchanged {} })
+    }
+
     pub(crate) fn error(refusal: &Refusal) -> Self {
         let title = match refusal.reason {
             Reason::AccessDenied => "Not allowed",
@@ -152,6 +157,7 @@ pub(crate) fn document(visit: &Visit<'_>, status: StatusCode, page: &Page) -> Ht
     // Only pages that are loaded whole show it.
     let is_whole = visit.request.form.is_none() && !visit.is_update();
     let result = is_whole.then(|| visit.session.result.lock().take()).flatten();
+    let shown = visit.shown.lock().clone();
     let body = html! {
         a.skip href="#content" { "Skip to content" }
         (header(visit))
@@ -162,7 +168,7 @@ pub(crate) fn document(visit: &Visit<'_>, status: StatusCode, page: &Page) -> Ht
                 #updates hidden data-seconds=(visit.update_interval_seconds()) { span {} button type="button" {} }
                 p #updates-problem .notice.warning role="alert" {}
             }
-            #page data-status=(status.as_u16()) {
+            #page data-status=(status.as_u16()) data-shown=(shown) {
                 @if !page.parents.is_empty() {
                     nav.parents aria-label="Pages above" {
                         @for (label, url) in &page.parents { a href=(url) { (label) } " / " }

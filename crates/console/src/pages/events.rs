@@ -57,7 +57,26 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     Ok(if visit.param("field").is_empty() { page } else { page.without_updates() })
 }
 
-async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
+/// A page of events.
+pub(super) struct Found {
+    response: SearchEventsResponse,
+    /// Otherwise the browser keeps the previews that it has.
+    has_previews: bool,
+}
+
+/// An update first searches without previews, because only that needs no audit record of its own.
+pub(super) async fn find(visit: &Visit<'_>, request: SearchEventsRequest) -> Result<Found, Refusal> {
+    let response = visit.call(SearchEventsRequest { include_preview: !visit.is_update(), ..request.clone() }).await?;
+    let ids: String = response.events.iter().map(|it| it.event_id.as_str()).collect();
+    let has_previews = visit.should_read_content(Some(&ids), 1);
+    if has_previews && visit.is_update() {
+        let response = visit.call(SearchEventsRequest { include_preview: true, ..request }).await?;
+        return Ok(Found { response, has_previews });
+    }
+    Ok(Found { response, has_previews })
+}
+
+async fn search(visit: &Visit<'_>) -> Result<Found, Refusal> {
     let chosen = visit.param("outcome");
     let (_, _, outcomes) = OUTCOMES.into_iter().find(|(value, ..)| *value == chosen).unwrap_or(OUTCOMES[0]);
     let fields: Vec<String> = Some(visit.param("field")).into_iter().filter(|it| !it.is_empty()).collect();
@@ -68,21 +87,21 @@ async fn search(visit: &Visit<'_>) -> Result<SearchEventsResponse, Refusal> {
         detail_type: visit.param("type"),
         outcomes: outcomes.iter().copied().map(i32::from).collect(),
         end_time: parse_time("Before", &visit.param("to"))?,
-        include_preview: true,
         page_size: PAGE_ROWS,
         page_token: visit.page_token(),
         ..Default::default()
     };
-    visit.call(request).await
+    find(visit, request).await
 }
 
-pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &SearchEventsResponse) -> Html {
+pub(super) fn list(visit: &Visit<'_>, bus: &str, found: &Found) -> Html {
+    let Found { response: found, has_previews } = found;
     let rows = found.events.iter().map(|event| {
         html! {
             td { (parts::time(event.received_time.as_ref())) }
             td.event {
                 strong { (event.detail_type) } span.muted { " from " } (event.source)
-                @if !event.detail_preview.is_empty() { code.preview { (event.detail_preview) } }
+                code.preview data-key=(event.event_id) data-keep[!*has_previews] { (event.detail_preview) }
             }
             td { (parts::badge(event.outcome())) }
             td { (event.rule_names.join(", ")) }

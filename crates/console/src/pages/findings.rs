@@ -42,9 +42,8 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         })
     } else {
         let source = "bascule.security".to_owned();
-        let request =
-            SearchEventsRequest { source, include_preview: true, page_size, page_token, ..Default::default() };
-        parts::section(label, visit.call(request).await, |found| {
+        let request = SearchEventsRequest { source, page_size, page_token, ..Default::default() };
+        parts::section(label, events::find(visit, request).await, |found| {
             html! {
                 p {
                     "Findings are events on the default bus. "

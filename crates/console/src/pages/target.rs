@@ -14,8 +14,8 @@ use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::time::timestamp;
 use bascule_api::v1::{
-    AttemptResult, Diagnosis, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery, RecentEvent,
-    SearchEventsRequest,
+    DeliveryAttemptResult, Diagnosis, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery,
+    RecentEvent, SearchEventsRequest,
 };
 
 use crate::actions::targets::stored_target;
@@ -169,6 +169,12 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal>
             own.push(event);
         }
     }
+    // The search does not show further attempts, so a delivery that is under way counts as changed each minute.
+    let minute = |it: &RecentEvent| matches!(it.outcome(), EventOutcome::Retrying).then_some(visit.now.0 / 60_000);
+    let state = format!("{:?}", own.iter().map(|it| (&it.event_id, it.outcome, minute(it))).collect::<Vec<_>>());
+    if !visit.should_read_content(Some(&state), own.len() as u64) {
+        return Ok(html! { #attempts data-keep {} });
+    }
     let explain = |event: &&RecentEvent| {
         let (event_bus_name, rule) = (path.bus.clone(), path.rule.clone());
         visit.call(ExplainEventRequest { event_id: event.event_id.clone(), event_bus_name, rule })
@@ -181,17 +187,19 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal>
         cards.extend(newest.map(|delivery| card(path, event, &explained, delivery)));
     }
     let searched = format::counted(found.events.len() as u64, "event");
-    Ok(html! {
+    let content = html! {
         (forms::tabs(visit, "Events to show", "show", &[("", "All events"), ("undelivered", "Not delivered")]))
         (events::coverage(found.coverage.as_ref()))
         p.muted {
             "Searched " (searched) " of the bus. At most the newest "
-            (ATTEMPTS_LIMIT_EVENTS) " for this target are shown."
+            (ATTEMPTS_LIMIT_EVENTS) " for this target are shown, as of "
+            (parts::time(Some(&timestamp(visit.now)))) "."
         }
         @if cards.is_empty() { p.empty { "None of them was for this target." } }
         @for card in cards { (card) }
         (visit.pager(&found.next_page_token))
-    })
+    };
+    Ok(html! { #attempts { (content) } })
 }
 
 /// The start of an event's detail, as a search would return it. Asking the search would decrypt a whole page of events.
@@ -209,7 +217,8 @@ fn card(
     let (diagnosis, preview) = (delivery.diagnosis.clone().unwrap_or_default(), detail_preview(&explained.event));
     // The usual case needs no table.
     let is_plain = diagnosis.outcome() == EventOutcome::Delivered && delivery.attempts.len() == 1;
-    let only_attempt = delivery.attempts.first().filter(|it| is_plain && it.result() == AttemptResult::Delivered);
+    let only_attempt =
+        delivery.attempts.first().filter(|it| is_plain && it.result() == DeliveryAttemptResult::Delivered);
     html! {
         .card.attempt {
             h3 {
