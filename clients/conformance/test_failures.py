@@ -105,7 +105,9 @@ def test_failed_messages_come_again_with_their_errors(start: Starter, node: Clus
     errors = {(it["body"], it["receive_count"]): it["last_error"] for it in driver.ask("handled")["messages"]}
     assert [error for (_, count), error in errors.items() if count == 1] == [""] * 3
     assert errors["fail", 2].endswith(FAILURE)
-    assert (len(errors["fail long", 2]), errors["retry 1000", 2]) == (1024, RETRY)
+    assert errors["retry 1000", 2] == RETRY
+    # The server keeps 1,024 bytes, and splits no character.
+    assert errors["fail long", 2].endswith("😀") and 1020 < len(errors["fail long", 2].encode()) <= 1024
 
 
 def test_a_delay_outlasts_the_visibility_timeout(start: Starter, node: Cluster, queue: str) -> None:

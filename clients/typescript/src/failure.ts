@@ -89,7 +89,7 @@ function describe(thrown: unknown): string {
   }
 }
 
-/** The server counts code points, each of which has one or two UTF-16 units. */
+/** Cuts between code points, each of which has one or two UTF-16 units. The server keeps no more than this. */
 function fit(text: string): string {
   return Array.from(text.slice(0, 2 * ERROR_MAX_CHARS))
     .slice(0, ERROR_MAX_CHARS)
