@@ -132,8 +132,8 @@ proptest! {
             let (found, expected) = (run(&mut paged, 1, &of_paged), run(&mut plain, 1, &of_plain));
             prop_assert_eq!((&of_follower, &unawaited.effects), (&paged, &found.effects));
             prop_assert_eq!(found.effects, expected.effects);
-            let steps = |facts: &[Fact]| Vec::from_iter(facts.iter().filter(|it| matches!(it, Fact::Messages(_))).cloned());
-            prop_assert_eq!([steps(&found.facts), steps(&unawaited.facts)], [steps(&expected.facts), steps(&expected.facts)]);
+            let of_messages = |facts: &[Fact]| Vec::from_iter(facts.iter().filter(|it| matches!(it, Fact::Messages(_))).cloned());
+            prop_assert_eq!([of_messages(&found.facts), of_messages(&unawaited.facts)], [of_messages(&expected.facts), of_messages(&expected.facts)]);
             for (reply, expected) in found.replies.into_iter().zip(expected.replies) {
                 if let Reply::Received(received) = &reply {
                     receipts.extend(received.iter().map(|it| it.receipt));
