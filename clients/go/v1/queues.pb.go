@@ -2407,7 +2407,7 @@ type FailMessageRequest struct {
 	QueueName string `protobuf:"bytes,1,opt,name=queue_name,json=queueName,proto3" json:"queue_name,omitempty"`
 	// The receipt of the latest receive. Required.
 	ReceiptHandle string `protobuf:"bytes,2,opt,name=receipt_handle,json=receiptHandle,proto3" json:"receipt_handle,omitempty"`
-	// Why it failed. The first 1,024 characters are kept, encrypted with the message's key.
+	// Why it failed. The first 1,024 bytes are kept, encrypted with the message's key. They count towards no size limit.
 	Error string `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`
 	// The message comes again after this many seconds, 0 to 43,200, but at most 43,200 after its receive. Absent means
 	// when its visibility timeout ends.

@@ -45,15 +45,17 @@ type ConsoleClient interface {
 	// The console's pages need these permissions:
 	//
 	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes` and
-	//   `pipes:DescribePipe`.
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes`,
+	//   `pipes:DescribePipe`, `sqs:ListQueues`, `sqs:GetQueueAttributes` and `bascule:DescribeQueueStatus`.
+	// - Map: `events:List*`, `bascule:GetMetricData`, `bascule:DescribeDelivery`, `bascule:ReadEventHistory`, the
+	//   overview's actions for queues, `bascule:ListWebhookSources`, `scheduler:ListSchedules` and `pipes:ListPipes`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
 	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
 	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
 	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
-	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
-	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes`, `bascule:DescribeQueueStatus`, `bascule:GetMetricData` and
+	//   `sqs:ListMessageMoveTasks`. Messages and their errors need `sqs:ReceiveMessage`.
 	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
 	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
 	// - Pipes: `pipes:ListPipes` and `pipes:DescribePipe`.
@@ -77,7 +79,7 @@ type ConsoleClient interface {
 	//   page can create a target's missing queue, or let its role deliver.
 	// - Events: resend to a target, redrive, put again, and release from quarantine.
 	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
-	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	// - Queues: create, edit, purge, delete and send a message. Redrive dead letters, and start or cancel a move.
 	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
 	// - Pipes: start, stop and delete.
 	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
@@ -90,10 +92,6 @@ type ConsoleClient interface {
 	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
 	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its
 	// ARN.
-	//
-	// A peek receives up to 10 messages and returns them. The receive is not counted, but a message that has already used
-	// up its receives moves to the dead-letter queue. If the node fails before it returns the messages, they count as
-	// received and stay hidden for 30 seconds.
 	//
 	// The overview computes the number of stuck schedule runs from the account's backlog, less the backlogs of its buses.
 	// The number can be wrong while those backlogs change, and is missing with more than 20 buses.
@@ -139,15 +137,17 @@ type ConsoleServer interface {
 	// The console's pages need these permissions:
 	//
 	// - Overview: `bascule:DescribeCluster`, `bascule:ListAlarms`, `bascule:GetMetricData`, `events:ListEventBuses`,
-	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes` and
-	//   `pipes:DescribePipe`.
+	//   `bascule:ListDeadLetters`, `scheduler:ListScheduleGroups`, `bascule:ListValidators`, `pipes:ListPipes`,
+	//   `pipes:DescribePipe`, `sqs:ListQueues`, `sqs:GetQueueAttributes` and `bascule:DescribeQueueStatus`.
+	// - Map: `events:List*`, `bascule:GetMetricData`, `bascule:DescribeDelivery`, `bascule:ReadEventHistory`, the
+	//   overview's actions for queues, `bascule:ListWebhookSources`, `scheduler:ListSchedules` and `pipes:ListPipes`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
 	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
 	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
 	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
-	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes` and `sqs:ListMessageMoveTasks`. A peek needs both
-	//   `sqs:ReceiveMessage` and `sqs:ChangeMessageVisibility`.
+	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes`, `bascule:DescribeQueueStatus`, `bascule:GetMetricData` and
+	//   `sqs:ListMessageMoveTasks`. Messages and their errors need `sqs:ReceiveMessage`.
 	// - Schedules: `bascule:ReadEventHistory`, `scheduler:ListSchedules`, `scheduler:ListScheduleGroups`,
 	//   `scheduler:GetSchedule` and `bascule:ListDeadLetters`.
 	// - Pipes: `pipes:ListPipes` and `pipes:DescribePipe`.
@@ -171,7 +171,7 @@ type ConsoleServer interface {
 	//   page can create a target's missing queue, or let its role deliver.
 	// - Events: resend to a target, redrive, put again, and release from quarantine.
 	// - Dead letters: redrive those with one cause, or all. Redrive a dead-letter queue.
-	// - Queues: create, edit, purge, delete, peek and send a message. Redrive dead letters, and start or cancel a move.
+	// - Queues: create, edit, purge, delete and send a message. Redrive dead letters, and start or cancel a move.
 	// - Schedules: create, edit, enable, disable and delete. Redrive or discard failed runs.
 	// - Pipes: start, stop and delete.
 	// - API destinations: create, edit and delete. Create a connection with a bearer token or without a login.
@@ -184,10 +184,6 @@ type ConsoleServer interface {
 	// The console generates no secrets. You type each secret, and the CLI command that the console shows reads it from
 	// the variable `SECRET`. A list in a form has the first 100 resources of each kind. For any other resource, type its
 	// ARN.
-	//
-	// A peek receives up to 10 messages and returns them. The receive is not counted, but a message that has already used
-	// up its receives moves to the dead-letter queue. If the node fails before it returns the messages, they count as
-	// received and stay hidden for 30 seconds.
 	//
 	// The overview computes the number of stuck schedule runs from the account's backlog, less the backlogs of its buses.
 	// The number can be wrong while those backlogs change, and is missing with more than 20 buses.
