@@ -71,7 +71,7 @@ async fn the_map_shows_only_what_the_viewer_may_see() -> Outcome {
         ("events:ListRules", "/rule?", "The rules of default: you lack the right"),
         ("sqs:ListQueues", "/queue?name=failed", "Queues and their consumers: you lack the right"),
         ("bascule:DescribeQueueStatus", "worker", "Status: not checked"),
-        ("bascule:SearchEvents", "/events?bus=default", "The senders of default: you lack the right"),
+        ("bascule:ReadEventHistory", "/events?bus=default", "The senders of default: you lack the right"),
         ("bascule:GetMetricData", "To jobs, ", "Rates, and the trouble"),
         ("events:ListEventBuses", "/bus?", "Buses that the filter does not name: you lack the right"),
     ] {
@@ -97,8 +97,12 @@ async fn many_rules_are_folded_and_take_few_calls() -> Outcome {
     stream::iter(0..250).map(|number| add_rule(client, number)).buffer_unordered(25).try_collect::<Vec<_>>().await?;
     let index = client.targets("", "rule-240", vec![target("lost", &arn("sqs", "lost"))]).await?;
     client.put_after(index, entry("s240", "Order", "{}")).await?;
-    let page = await_text(&Browser::of(client).await?, "/map?range=15m", "Rule rule-240: 1 failed").await?;
-    ensure!(page.text().contains("235 more rules") && nodes(&page).len() < 25, "{}", page.text());
+    let page = await_text(&Browser::of(client).await?, "/map?range=15m", "Queue lost: does not exist").await?;
+    ensure!(
+        page.text().contains("235 more rules") && page.text().contains("Rule rule-240: ") && nodes(&page).len() < 25,
+        "{}",
+        page.text()
+    );
 
     let browser = Browser::of(&principals.user("ada", &allow("*", "*")).await?).await?;
     let filtered = nodes(&browser.get("/map?name=RULE-1").await?);

@@ -13,10 +13,12 @@ use maud::{Html, html};
 
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
+use bascule_api::time::millis;
 use bascule_api::v1::{
     Diagnosis, EventArrival, EventOutcome, ExplainEventRequest, ExplainEventResponse, ExplainedDelivery,
     ListScheduleGroupsRequest, MissedRule,
 };
+use bascule_model::time::Millis;
 
 use crate::addresses::Addresses;
 use crate::html::layout::Page;
@@ -27,6 +29,9 @@ use crate::pages::schedules::GROUP_PREFIX;
 use crate::pages::{buses, events, next_steps};
 use crate::params::url;
 use crate::visit::Visit;
+
+/// How long after its latest arrival the page of an event updates itself.
+const FOLLOWED_MS: u64 = 120_000;
 
 pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     let (bus, event) = find(visit).await?;
@@ -66,10 +71,17 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
     };
     let noun = if group.is_some() { "Run" } else { "Event" };
     let page = Page::new(format!("{noun} `{}`", event.event_id), body);
+    let page = if is_fresh(&event, visit.now) { page } else { page.without_updates() };
     Ok(match group {
         Some(group) => page.below(format!("Schedules of {group}"), url("/schedules", &[("group", group)])),
         None => page.below(format!("Events of {bus}"), url("/events", &[("bus", &bus)])),
     })
+}
+
+/// Each reading of an event's content has its own audit record, so the page follows an event only for a short time.
+fn is_fresh(event: &ExplainEventResponse, now: Millis) -> bool {
+    let mut times = event.arrivals.iter().filter_map(|it| millis(it.received_time.as_ref()?));
+    times.any(|time| now.since(time) < FOLLOWED_MS)
 }
 
 /// Without a bus in the query, it looks on the first buses, and then in the first groups of schedules.
@@ -245,6 +257,16 @@ fn missed(bus: &str, event: &ExplainEventResponse, rule: &MissedRule) -> Html {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_an_event_that_has_just_arrived_is_followed() {
+        for (arrivals_ms, expected) in [(&[][..], false), (&[0], false), (&[1], true), (&[0, 2 * FOLLOWED_MS], true)] {
+            let time = |ms: &u64| Some(bascule_api::time::timestamp(Millis(*ms)));
+            let arrivals = arrivals_ms.iter().map(|ms| EventArrival { received_time: time(ms), ..Default::default() });
+            let event = ExplainEventResponse { arrivals: arrivals.collect(), ..Default::default() };
+            assert_eq!(is_fresh(&event, Millis(FOLLOWED_MS)), expected, "{arrivals_ms:?}");
+        }
+    }
 
     #[test]
     fn a_search_that_finds_nothing_names_its_gaps() {

@@ -20,8 +20,9 @@ const DEPTH: [Line; 3] = [
 ];
 const AGE: [Line; 1] = [("Oldest", "accent", "ApproximateAgeOfOldestMessage")];
 const FLOW: [Line; 2] = [("Sent", "accent", "NumberOfMessagesSent"), ("Deleted", "good", "NumberOfMessagesDeleted")];
+/// The first line is drawn on top, so failures show even when every receive fails.
 const WORK: [Line; 2] =
-    [("Received", "accent", "NumberOfMessagesReceived"), ("Failed", "bad", "NumberOfMessagesFailed")];
+    [("Failed", "bad", "NumberOfMessagesFailed"), ("Received", "accent", "NumberOfMessagesReceived")];
 
 /// Each range has its value in the query, its label, and its length and period in seconds.
 const RANGES: [(&str, &str, u64, u64); 3] =

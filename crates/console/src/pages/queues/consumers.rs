@@ -31,12 +31,14 @@ pub(super) fn summary(status: &QueueStatus) -> Html {
     let mut names: Vec<_> = active.iter().map(|it| principal(&it.principal_arn).1).collect();
     names.sort_unstable();
     names.dedup();
+    let failed: f64 = active.iter().map(|it| it.failed_per_second).sum();
     html! {
         @if !are_known(status) { span.muted { "unknown" } }
         @else if status.active_consumer_count == 0 { span.muted { "none" } }
         @else {
             (format::count(status.active_consumer_count.into())) " active"
             p.muted { (names.join(", ")) @if active.len() < status.active_consumer_count as usize { ", …" } }
+            @if !rates::is_idle(failed) { span.badge.warning { "fails " (rates::text(failed)) } }
         }
     }
 }

@@ -45,16 +45,15 @@ pub(in crate::pages) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
             }
         }
         @if is_moving { p { "Its messages are being moved. See " a href="#moves" { "the moves" } "." } }
-        // An update cannot remove what it keeps, but it can hide it.
-        @let has_ways = !is_moving && total != Some(0);
-        #ways hidden[!has_ways] {
-            @if has_ways { (WaysBack::of(sources, &seen, total.unwrap_or_default()).render(&name)) }
-        }
+        @else if total != Some(0) { (WaysBack::of(sources, &seen, total.unwrap_or_default()).render(&name)) }
     };
     let action = |label, action| links::action(label, action, &[("name", &name)]);
     let body = html! {
-        (verdict(visit, queue, status.as_ref(), peeked.as_ref(), &dead_letter_steps))
-        (dead_letters)
+        // "No problem" would contradict what is said about its dead-letter queue.
+        @if dead_letters.is_none() || !status.as_ref().is_ok_and(|it| problem::of(it).is_none()) {
+            (verdict(visit, queue, status.as_ref(), peeked.as_ref(), &dead_letter_steps))
+        }
+        @if let Some(notice) = &dead_letters { (notice) }
         @if let Some(counts) = &counts { (tiles(counts)) }
         p.buttons {
             (action("Send a message", "send-message"))
@@ -85,7 +84,7 @@ fn verdict(
         return html! {
             #verdict.notice.plain {
                 p { strong { "This queue was not checked for problems. " } a href="#consumers" { "See why." } }
-                #all-errors { (messages::errors(visit, peeked, false)) }
+                (messages::errors(visit, peeked, false))
                 (dead_letter_steps)
             }
         };
@@ -95,9 +94,7 @@ fn verdict(
     html! {
         #verdict.notice.(found.map_or("good", |(severity, _)| severity.tone())) {
             p { strong { (parts::prose(&status.summary)) } }
-            #all-errors hidden[found.is_none()] {
-                @if found.is_some() { (messages::errors(visit, peeked, has_errors)) }
-            }
+            @if found.is_some() { (messages::errors(visit, peeked, has_errors)) }
             @if !status.advice.is_empty() { p { (parts::prose(problem::advice(status))) } }
             @for note in &status.notes { p.muted { (parts::prose(note)) } }
             (remedies::for_problem(queue, status))
@@ -107,19 +104,20 @@ fn verdict(
 }
 
 /// A queue whose consumers give up looks fine by itself, so its page also looks at its dead-letter queue.
-async fn dead_letters(visit: &Visit<'_>, queue: Option<&Queue>) -> Html {
-    let Some(policy) = queue.and_then(|it| it.redrive_policy.as_ref()) else { return html! {} };
+async fn dead_letters(visit: &Visit<'_>, queue: Option<&Queue>) -> Option<Html> {
+    let policy = queue?.redrive_policy.as_ref()?;
     let name = format::name_of(&policy.dead_letter_target_arn);
     let link = html! { "Its dead-letter queue " a href=(links::named("/queue", name)) { (name) } };
-    match visit.call(DescribeQueueRequest { queue_name: name.to_owned(), allow_stale: true }).await {
-        Ok(it) => html! {
-            @if let Some(count) = message_count(&counts_of(&it)).filter(|count| *count > 0) {
+    Some(match visit.call(DescribeQueueRequest { queue_name: name.to_owned(), allow_stale: true }).await {
+        Ok(it) => {
+            let count = message_count(&counts_of(&it)).filter(|count| *count > 0)?;
+            html! {
                 p.notice.bad {
                     strong { (link) " has " (format::counted(count, "message")) ". " }
                     "Their errors are on its page."
                 }
             }
-        },
+        }
         Err(refusal) if refusal.reason == Reason::ResourceNotFound => html! {
             p.notice.warning {
                 strong { "Its dead-letter queue " code { (name) } " does not exist. " }
@@ -127,7 +125,7 @@ async fn dead_letters(visit: &Visit<'_>, queue: Option<&Queue>) -> Html {
             }
         },
         Err(_) => html! { p.notice.plain { (link) " was not checked." } },
-    }
+    })
 }
 
 fn counts_of(it: &DescribeQueueResponse) -> QueueCounts {

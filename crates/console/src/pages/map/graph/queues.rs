@@ -96,7 +96,7 @@ fn add_consumers(graph: &mut Graph, ListedQueue { queue, status, .. }: &ListedQu
         status.consumers.iter().filter(|it| it.is_active || status.active_consumer_count == 0).collect();
     all.sort_by_key(|it| (&it.principal_arn, &it.address, &it.user_agent));
     let rank = |it: &&QueueConsumer| Rank {
-        severity: consumer_problem(it).map(|it| it.severity),
+        severity: consumer_problem(&queue.name, it).map(|it| it.severity),
         count: (it.received_per_second * 60.0) as u64,
     };
     let (shown, _) = pick(all, CONSUMERS_COUNT, rank);
@@ -106,7 +106,7 @@ fn add_consumers(graph: &mut Graph, ListedQueue { queue, status, .. }: &ListedQu
         let node = Node {
             key: format!("{} {} {}", it.principal_arn, it.address, it.user_agent),
             detail: it.address.clone(),
-            problem: consumer_problem(it),
+            problem: consumer_problem(&queue.name, it),
             ..Node::new(Column::Consumers, kind, name, page)
         };
         let flow = Flow::at(Some(it.received_per_second)).with(node.problem.as_ref());
@@ -119,12 +119,12 @@ fn add_consumers(graph: &mut Graph, ListedQueue { queue, status, .. }: &ListedQu
     }
 }
 
-fn consumer_problem(it: &QueueConsumer) -> Option<Problem> {
+fn consumer_problem(queue: &str, it: &QueueConsumer) -> Option<Problem> {
     if !it.is_active {
         // Its queue is the one in trouble, and only if messages wait.
         return Some(Problem::new(Severity::Unchecked, "gone", ""));
     }
     let words = format!("fails {}", rates::text(it.failed_per_second));
-    let cause = "Its queue's page shows the errors.";
-    (!rates::is_idle(it.failed_per_second)).then(|| Problem::new(Severity::Warning, words, cause))
+    let cause = format!("It reads `{queue}`. The errors are with the messages there, or in the dead-letter queue.");
+    (!rates::is_idle(it.failed_per_second)).then(|| Problem::new(Severity::Warning, words, &cause))
 }

@@ -96,7 +96,10 @@ pub(super) fn node_for(graph: &mut Graph, survey: &Survey, arn: &str, page: Stri
     };
     let node = Node { problem, detail, key: arn, ..Node::new(Column::Targets, kind, &name, page) };
     let Some(at) = known else { return graph.add(node) };
-    let order = |it: &Node| (std::cmp::Reverse(it.problem.as_ref().map(|it| it.severity)), it.url.clone());
+    // A target's page says more about it than that of a schedule or a pipe.
+    let order = |it: &Node| {
+        (std::cmp::Reverse(it.problem.as_ref().map(|it| it.severity)), !it.url.starts_with("/target?"), it.url.clone())
+    };
     if order(&node) < order(&graph.nodes[at]) {
         graph.nodes[at] = node;
     }
