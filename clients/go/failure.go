@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// The server keeps this many characters of an error.
+// The server keeps only this many bytes of an error, so more characters are never of use.
 const errorMaxChars = 1024
 
 // RetryAfterError is the error that [RetryAfter] returns.
@@ -111,7 +111,7 @@ func reportFor(err error, backoff *Backoff, receiveCount uint32, chance float64)
 	return r
 }
 
-// errorText cuts text to the server's limit. It also replaces invalid UTF-8, which gRPC would refuse to send.
+// errorText cuts text to errorMaxChars. It also replaces invalid UTF-8, which gRPC would refuse to send.
 func errorText(text string) string {
 	return strings.ToValidUTF8(fmt.Sprintf("%.*s", errorMaxChars, text), "\uFFFD")
 }

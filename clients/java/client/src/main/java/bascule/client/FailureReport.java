@@ -11,7 +11,7 @@ import java.util.OptionalInt;
  */
 record FailureReport(Kind kind, String error, OptionalInt delaySeconds) {
     static final Duration DELAY_MAX = Duration.ofHours(12);
-    /** The server keeps this many characters of an error. */
+    /** The server keeps only this many bytes of an error, so more characters are never of use. */
     private static final int ERROR_MAX_CHARS = 1_024;
     /** This also ends the search in causes that form a circle. */
     private static final int CAUSES_MAX_COUNT = 16;
