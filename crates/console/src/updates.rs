@@ -18,8 +18,9 @@ use crate::limits::{
 /// `assets/updates.js` sends it. Its value is the digest of the content that the page shows.
 pub(crate) const UPDATE_HEADER: &str = "bascule-update";
 
-/// These differ from one update to the next, and no policy can depend on them.
-const CHANGING_FIELDS: [&str; 5] = ["start_time", "end_time", "page_token", "page_size", "allow_stale"];
+/// These differ between a load and its updates, and do not decide whether a call is denied.
+const CHANGING_FIELDS: [&str; 6] =
+    ["start_time", "end_time", "page_token", "page_size", "allow_stale", "include_preview"];
 /// `allow_stale = true` in protobuf, for the requests in which that is field 13.
 const ALLOW_STALE: [u8; 2] = [13 << 3, 1];
 
