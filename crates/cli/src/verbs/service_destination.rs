@@ -79,5 +79,5 @@ commands! {
 
 /// Lists of brokers are often written with a space after each comma.
 pub(super) fn trimmed(text: &str) -> Result<String, &'static str> {
-    Some(text.trim().to_owned()).filter(|it| !it.is_empty()).ok_or("an address is empty")
+    Some(text.trim().to_owned()).filter(|it| !it.is_empty()).ok_or("one of the values is empty")
 }

@@ -26,7 +26,6 @@ const WITHOUT_NAMES: &[(&str, &[&str])] = &[
     ("policy version", &["version"]),
     ("queue", &["--task-id", "--attempt-id"]),
     ("user identity", &["identity"]),
-    ("partner", &["--signing-key"]),
     // It takes a name; its help is about the event's id.
     ("event explain", &["--schedule-group"]),
     // The value is new, or is only data.

@@ -347,7 +347,7 @@ answers! { Tags:
     tag_resource(TagResourceRequest) -> TagResourceResponse = |_| with!(TagResourceResponse control_index: 7);
     untag_resource(UntagResourceRequest) -> UntagResourceResponse = |_| with!(UntagResourceResponse control_index: 7);
     list_tags_for_resource(ListTagsForResourceRequest) -> ListTagsForResourceResponse = |it| match it.resource_arn.as_str() {
-        "gone" => Err(Refusal::new(Reason::ResourceNotFound, "no such rule").to_status()),
+        "arn:gone" => Err(Refusal::new(Reason::ResourceNotFound, "no such rule").to_status()),
         _ => with!(ListTagsForResourceResponse tags: [("team".to_owned(), "a".to_owned())].into()),
     };
 }

@@ -59,7 +59,7 @@ const LINES: &[(&str, &str)] = &[
     ("archive update a --retention-days 9", "archive update a"),
     ("archive delete a", "archive delete gone"),
     ("archive read a --from 2026-11-23", "archive read a --from yesterday"),
-    ("tag list arn:r", "tag list gone"),
+    ("tag list arn:r", "tag list arn:gone"),
     ("tag set arn:r --tag a=b", "tag set arn:r --tag a"),
     ("tag remove arn:r --key a", "tag remove arn:r"),
     ("quota describe", "quota describe x"),

@@ -22,7 +22,7 @@ fn findings(code: &str) -> Vec<AccessFinding> {
 
 answers! { Analysis:
     list_access(ListAccessRequest) -> ListAccessResponse = |_| with!(ListAccessResponse findings: findings("ALLOWED"));
-    list_findings(ListFindingsRequest) -> ListFindingsResponse = |it| super::gone("resource", &it.subject_arn, Default::default());
+    list_findings(ListFindingsRequest) -> ListFindingsResponse = |it| super::gone("resource", it.subject_arn.trim_start_matches("arn:"), Default::default());
     list_unused_access(ListUnusedAccessRequest) -> ListUnusedAccessResponse = |_| Ok(Default::default());
     check_policy(CheckPolicyRequest) -> CheckPolicyResponse = |_| Ok(CheckPolicyResponse { findings: findings("NEW_ACCESS") });
     try_policy(TryPolicyRequest) -> TryPolicyResponse = |_| Ok(TryPolicyResponse { call_count: 2, ..Default::default() });

@@ -258,7 +258,7 @@ answers! { Organizations:
     delete_control_policy(DeleteControlPolicyRequest) -> DeleteControlPolicyResponse = |it| gone("policy", &it.policy_arn, DeleteControlPolicyResponse { control_index: 7 });
     attach_control_policy(AttachControlPolicyRequest) -> AttachControlPolicyResponse = |_| with!(AttachControlPolicyResponse control_index: 7);
     detach_control_policy(DetachControlPolicyRequest) -> DetachControlPolicyResponse = |it| match it.target_id.as_str() {
-        "last" => Err(Refusal::new(Reason::InvalidState, "it is the last service control policy of `last`").to_status()),
+        "r-last" => Err(Refusal::new(Reason::InvalidState, "it is the last service control policy of `r-last`").to_status()),
         _ => with!(DetachControlPolicyResponse control_index: 7),
     };
 }
