@@ -1,4 +1,8 @@
 //! `bascule queue consume`: runs a command for each message, and deletes the message if the command succeeds.
+//!
+//! In: a queue, a command, and what each run of it leaves: its exit status, its stderr and its result file.
+//! Out: the deletion of each message, or a report of its failure.
+//! Never: deletes a message whose command has failed or has written a result.
 
 use std::cell::Cell;
 use std::env;

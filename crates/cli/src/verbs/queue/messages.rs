@@ -120,7 +120,7 @@ pub struct Fail {
     /// Receipt handle as received
     #[arg(long, value_name = "HANDLE", allow_hyphen_values = true)]
     receipt_handle: String,
-    /// Why it failed: text, `@FILE`, or `-` for stdin; the first 1,024 characters are kept
+    /// Why it failed: text, `@FILE`, or `-` for stdin; the first 1,024 bytes are kept
     #[arg(long, value_name = "TEXT")]
     error: String,
     /// The message comes again after this long, such as `30s` or `5m`, at most 12h [default: when its visibility

@@ -14,12 +14,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
 use tokio::signal::unix::{SignalKind, signal};
 
-use bascule_api::limits::FAILURE_TEXT_MAX_CHARS;
 use bascule_api::v1::QueueMessage;
 
 use crate::verbs::streaming::{AsyncOutput, async_output, write_flushed};
 
-/// The size of one read, and how much of the end is kept: enough for a reason in characters of any size.
+/// How much of an error the cluster keeps. It would cut off the end, which says most.
+const ERROR_MAX_BYTES: usize = 1_024;
+/// The size of one read, and how much of the end is kept.
 const CHUNK_BYTES: usize = 8_192;
 /// The most that a pipe holds on Linux. Whatever comes beyond that after the exit is from other processes.
 const PIPE_MAX_BYTES: u64 = 1 << 20;
@@ -38,10 +39,10 @@ impl Ended {
     pub(super) fn describe(&self) -> String {
         let (status, text) = (self.status, String::from_utf8_lossy(&self.stderr_end));
         let (start, text) = (format!("{status}; stderr: "), text.trim());
-        match (text.chars().count() + start.len()).saturating_sub(FAILURE_TEXT_MAX_CHARS) {
+        match (start.len() + text.len()).saturating_sub(ERROR_MAX_BYTES) {
             _ if text.is_empty() => status.to_string(),
             0 => start + text,
-            excess => start.chars().chain(['…']).chain(text.chars().skip(excess + 1)).collect(),
+            excess => format!("{start}…{}", &text[text.ceil_char_boundary(excess + '…'.len_utf8())..]),
         }
     }
 }
@@ -186,12 +187,12 @@ mod tests {
     #[test]
     fn the_error_is_the_status_and_the_end_of_stderr() {
         let start = "exit status: 3; stderr: ";
-        let room = FAILURE_TEXT_MAX_CHARS - start.len();
+        let room = ERROR_MAX_BYTES - start.len();
         for (stderr, expected) in [
             (" \n".to_owned(), "exit status: 3".to_owned()),
             ("one\ntwo\n".to_owned(), format!("{start}one\ntwo")),
             ("x".repeat(room), format!("{start}{}", "x".repeat(room))),
-            (format!("{}end", "😀".repeat(9_999)), format!("{start}…{}end", "😀".repeat(room - 4))),
+            (format!("{}end", "😀".repeat(9_999)), format!("{start}…{}end", "😀".repeat((room - "…end".len()) / 4))),
         ] {
             let mut stderr_end = Vec::new();
             stderr.as_bytes().chunks(1_001).for_each(|chunk| keep_end(&mut stderr_end, chunk));
