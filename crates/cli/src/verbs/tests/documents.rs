@@ -17,12 +17,14 @@ use crate::args::CliArgs;
 const MARK: &str = "marked";
 
 /// Arguments that take any text. A plain path is that text.
-const FREE_TEXT: [&str; 8] = [
+const FREE_TEXT: [&str; 10] = [
     "pipe create --enrichment-input-template",
     "pipe create --input-template",
     "pipe update --enrichment-input-template",
     "pipe update --input-template",
+    "queue fail --error",
     "queue send --body",
+    "reminder put --body",
     "schedule create --input",
     "schedule update --input",
     "target put --input-template",
@@ -58,6 +60,7 @@ const NEEDS: &[(&str, &str)] = &[
     ("pipe create --input-template", "a --source arn:a --target arn:b --role-arn arn:r"),
     ("policy version create --document", "arn:aws:iam::000000000000:policy/a"),
     ("region link accept --pattern", "token"),
+    ("reminder put --body", "a a --in 1"),
     ("schedule create --input", "a --expression e --target-arn arn:a --role-arn arn:r"),
     ("target put --input", "--rule r --id i --arn arn:a"),
     ("target put --input-template", "--rule r --id i --arn arn:a"),
