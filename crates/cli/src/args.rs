@@ -1,4 +1,8 @@
 //! The top-level command line: global options and the subcommand.
+//!
+//! In: the words of a command line.
+//! Out: the parsed command, or help or a usage error.
+//! Never: reads a file or calls the cluster.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

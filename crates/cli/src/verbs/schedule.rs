@@ -1,4 +1,8 @@
 //! `bascule schedule`: create, list, describe, update, delete.
+//!
+//! In: a schedule's name and settings as flags.
+//! Out: schedules, and the results of changing them.
+//! Never: makes a run due earlier than the time that was given.
 
 use clap::builder::ValueParser;
 use clap::{ArgGroup, Args, Subcommand};
