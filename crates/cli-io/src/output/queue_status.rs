@@ -97,7 +97,7 @@ pub fn columns(queues: &[ListedQueue]) -> &'static [Column] {
 /// Adds the status to a listed queue's record, if it has one.
 pub fn add_to(record: Record, queue: &ListedQueue) -> Record {
     let Some(status) = &queue.status else { return record };
-    let shown = Record::of(status).with_replaced([("Problem", problem_name(status).to_owned())]);
+    let shown = Record::of(status).without(&["Problem"]).text("Problem", problem_name(status));
     // That none was found says nothing if the queue was not checked.
     let lacks_count = is_unknown(status) && status.active_consumer_count == 0;
     record.record("Status", if lacks_count { shown.without(&["ActiveConsumerCount"]) } else { shown })
