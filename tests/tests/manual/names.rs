@@ -51,8 +51,9 @@ fn every_error_code_exists() -> Outcome {
         (is_code && !is_foreign).then(|| {
             code.contains(text)
                 || api.contains(&format!("_STATE_{text}"))
-                || api.contains(&format!("CERTIFICATE_KIND_{text}"))
-                || api.contains(&format!("DIAGNOSIS_REASON_{text}"))
+                || ["CERTIFICATE_KIND", "DIAGNOSIS_REASON", "EVENT_OUTCOME", "QUEUE_PROBLEM"]
+                    .iter()
+                    .any(|kind| api.contains(&format!("{kind}_{text}")))
                 || link.contains(&format!("REFUSAL_CODE_{text} "))
         })
     })

@@ -8,6 +8,7 @@ use std::sync::PoisonError;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bascule_model::ambient::Clock;
+use bascule_model::id::SINGLE_USE_REQUEST_PREFIX;
 use bascule_model::time::Millis;
 use serde::Serialize;
 
@@ -283,10 +284,11 @@ impl Client {
         ReminderQueue::of(&arn)
     }
 
-    /// With an id, a change can be repeated after an unknown outcome.
+    /// With an id, a change can be repeated after an unknown outcome. The prefix keeps a late repeat from undoing
+    /// what someone has changed in between.
     fn request_id(&self) -> Result<String, Error> {
         let entropy = &*self.endpoints().entropy;
-        Ok(format!("{:016x}{:016x}", random_u64(entropy)?, random_u64(entropy)?))
+        Ok(format!("{SINGLE_USE_REQUEST_PREFIX}{:016x}{:016x}", random_u64(entropy)?, random_u64(entropy)?))
     }
 }
 

@@ -19,6 +19,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) in_flight: u64,
     /// How long a message has been ready for a receive, at most. Delays and backoffs do not count.
     pub(crate) waited_s: u64,
+    /// The age of the oldest message.
+    pub(crate) age_s: u64,
     pub(crate) is_full: bool,
     pub(crate) is_dead_letter_queue: bool,
     pub(crate) has_key_problem: bool,
@@ -186,13 +188,16 @@ impl Facts<'_> {
 
     fn stuck(&self) -> Option<Finding> {
         let quiet_s = |rate: fn(&Report) -> Rate| self.total(rate).since_ms.map(|ms| ms / 1_000);
-        let held_s = quiet_s(|it| it.received).filter(|_| self.in_flight > 0).unwrap_or_default();
+        // A consumer may also keep taking messages without finishing any.
+        let unfinished_s = self.consumers.iter().map(|it| it.unfinished_ms / 1_000).max().unwrap_or_default();
+        let held_s = quiet_s(|it| it.received).unwrap_or_default().max(unfinished_s.min(self.age_s));
+        let held_s = if self.in_flight > 0 { held_s } else { 0 };
         let late_s = held_s.max(self.waited_s);
         (late_s >= LATE_S && quiet_s(|it| it.deleted).is_none_or(|s| s >= LATE_S)).then(|| {
             let summary = format!(
-                "No message was deleted in the last minute. Consumers hold {}, and have taken no other for {}.",
+                "Consumers hold {}, and have deleted none for {}.",
                 messages(self.in_flight),
-                duration(quiet_s(|it| it.received).unwrap_or(late_s))
+                duration(quiet_s(|it| it.deleted).map_or(late_s, |s| s.min(late_s)))
             );
             let advice = "Unless jobs take this long, a handler hangs or its process has died. Look at what it waits for, \
                           give that a timeout, and restart the consumer.";
@@ -203,8 +208,8 @@ impl Facts<'_> {
     fn slow(&self) -> Option<Finding> {
         (self.visible > 0 && self.waited_s >= LATE_S).then(|| {
             let summary = format!(
-                "Consumers do not keep up. They finish {:.1} messages a second, the queue has {}, and one has waited {}.",
-                self.total(|it| it.deleted).per_second,
+                "Consumers do not keep up. They finish about {} a minute, the queue has {}, and one has waited {}.",
+                messages((self.total(|it| it.deleted).per_second * 60.0).ceil() as u64),
                 messages(self.visible),
                 duration(self.waited_s)
             );
@@ -226,7 +231,7 @@ mod tests {
     #[test]
     fn each_situation_gets_its_problem() {
         type Change = fn(&mut Facts<'_>, &mut Report);
-        let cases: [(&str, Change, Problem); 19] = [
+        let cases: [(&str, Change, Problem); 20] = [
             ("working", |_, _| {}, Problem::None),
             ("a key is disabled", |it, _| it.has_key_problem = true, Problem::KeyUnavailable),
             ("a dead-letter queue that is drained", |it, _| it.is_dead_letter_queue = true, Problem::None),
@@ -247,6 +252,11 @@ mod tests {
             ("errors that have ended", |it, by| (it.visible, by.failed) = (0, rate(5.0, 2)), Problem::None),
             ("a rare repeat", |_, by| by.repeated = rate(0.1, 2), Problem::None),
             ("many repeats", |_, by| by.repeated = rate(5.0, 2), Problem::NotDeleted),
+            (
+                "a consumer that takes more and finishes none",
+                |it, by| (it.in_flight, it.age_s, by.unfinished_ms, by.deleted) = (9, 60, 60_000, Rate::default()),
+                Problem::ConsumersStuck,
+            ),
             ("a backlog", |it, _| it.waited_s = 60, Problem::ConsumersSlow),
             ("one long job among others", |it, by| (it.in_flight, by.received) = (1, rate(0.0, 600)), Problem::None),
             (
@@ -262,6 +272,7 @@ mod tests {
                 visible: 3,
                 in_flight: 0,
                 waited_s: 1,
+                age_s: 1,
                 is_full: false,
                 is_dead_letter_queue: false,
                 has_key_problem: false,

@@ -1,4 +1,8 @@
 //! Lists the names of metrics, and returns those of an account, bus, rule or queue.
+//!
+//! In: authorized requests.
+//! Out: values that are added up over all nodes.
+//! Never: hides that a node did not answer.
 
 mod totals;
 

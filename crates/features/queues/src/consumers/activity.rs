@@ -56,6 +56,8 @@ pub(super) struct Activity {
     /// Whether the last that was seen of it is the end of a subscription.
     has_left: bool,
     waiting: u32,
+    /// Its first receive after the last message that it finished through this node.
+    unfinished_since: Option<BootMillis>,
     received: Counter,
     repeated: Counter,
     deleted: Counter,
@@ -73,6 +75,7 @@ impl Activity {
             last_seen,
             has_left: false,
             waiting: 0,
+            unfinished_since: None,
             received,
             repeated,
             deleted,
@@ -84,6 +87,11 @@ impl Activity {
 
     pub(super) fn add(&mut self, call: Call, messages: usize, now: BootMillis) {
         self.last_seen = now;
+        self.unfinished_since = match call {
+            Call::Receive { .. } => self.unfinished_since.or(Some(now)),
+            Call::Extension => self.unfinished_since,
+            Call::Deletion | Call::Failure => None,
+        };
         match call {
             Call::Receive { repeats } => {
                 self.received.add(messages, now);
@@ -127,6 +135,7 @@ impl Activity {
             repeated: rate(self.repeated),
             deleted: rate(self.deleted),
             failed: rate(self.failed),
+            unfinished_ms: self.unfinished_since.map_or(0, |since| now.since(since)),
             is_delete_denied: !self.may_delete,
         }
     }

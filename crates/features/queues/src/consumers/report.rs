@@ -94,6 +94,9 @@ pub(crate) struct Report {
     pub(crate) failed: Rate,
     #[prost(bool, tag = "9")]
     pub(crate) is_delete_denied: bool,
+    /// How long it has been receiving without finishing a message through the same node.
+    #[prost(uint64, tag = "10")]
+    pub(crate) unfinished_ms: u64,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -129,6 +132,7 @@ pub(crate) fn merge(reports: impl Iterator<Item = Report>) -> Vec<Report> {
             repeated: last.repeated.plus(other.repeated),
             deleted: last.deleted.plus(other.deleted),
             failed: last.failed.plus(other.failed),
+            unfinished_ms: last.unfinished_ms.max(other.unfinished_ms),
             ..last
         };
         all.insert(id, sum);
