@@ -51,7 +51,8 @@ type ConsoleClient interface {
 	//   overview's actions for queues, `bascule:ListWebhookSources`, `scheduler:ListSchedules` and `pipes:ListPipes`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
-	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	// - A target: `bascule:CheckTargetHealth`, `bascule:DescribeDelivery` and `bascule:ReadEventHistory`. Its address
+	//   needs `events:ListApiDestinations` or `bascule:ListServiceDestinations`.
 	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
 	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
 	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes`, `bascule:DescribeQueueStatus`, `bascule:GetMetricData` and
@@ -70,6 +71,8 @@ type ConsoleClient interface {
 	// - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
 	// - Audit log: `cloudtrail:LookupEvents`.
 	// - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	//
+	// To leave out the buttons that the caller may not use, the console needs `iam:SimulatePrincipalPolicy`.
 	//
 	// The console can make these changes:
 	//
@@ -143,7 +146,8 @@ type ConsoleServer interface {
 	//   overview's actions for queues, `bascule:ListWebhookSources`, `scheduler:ListSchedules` and `pipes:ListPipes`.
 	// - Buses and rules: `events:List*`, `events:Describe*` and `bascule:DescribeDelivery`. The live test of a pattern
 	//   also needs `events:TestEventPattern` and the actions of the page Events.
-	// - A target: `bascule:CheckTargetHealth` and `bascule:ReadEventHistory`.
+	// - A target: `bascule:CheckTargetHealth`, `bascule:DescribeDelivery` and `bascule:ReadEventHistory`. Its address
+	//   needs `events:ListApiDestinations` or `bascule:ListServiceDestinations`.
 	// - Events: `bascule:ReadEventHistory`, and `bascule:GetEvent` for payloads.
 	// - Dead letters: `events:ListEventBuses` and `bascule:ListDeadLetters`, which may be limited to `bascule:OmitEvent`.
 	// - Queues: `sqs:ListQueues`, `sqs:GetQueueAttributes`, `bascule:DescribeQueueStatus`, `bascule:GetMetricData` and
@@ -162,6 +166,8 @@ type ConsoleServer interface {
 	// - Quotas: `bascule:DescribeQuotaUsage`, `bascule:DescribeQuotas`, and the action that lists each kind of resource.
 	// - Audit log: `cloudtrail:LookupEvents`.
 	// - Cluster: `bascule:DescribeCluster`, and the actions that list links and acceptances and read their status.
+	//
+	// To leave out the buttons that the caller may not use, the console needs `iam:SimulatePrincipalPolicy`.
 	//
 	// The console can make these changes:
 	//
