@@ -97,6 +97,7 @@ def test_other_errors_do_not_name_the_setup(start: Starter, node: Cluster, queue
     driver = start.driver()
     for answer, reason in (
         (remind(driver, "missing", "a", delay_ms=DAY_MS), "RESOURCE_NOT_FOUND"),
+        (cancel(driver, "missing", "a"), "RESOURCE_NOT_FOUND"),
         (remind(driver, queue, "a b", delay_ms=DAY_MS), "VALIDATION_FAILED"),
     ):
         assert failure(answer) == ("refused", reason, False)

@@ -84,7 +84,9 @@ func (c *Client) CancelReminder(ctx context.Context, queue, name string) (bool, 
 	}
 	request := &basculev1.DeleteScheduleRequest{GroupName: reminderPrefix + queueName, Name: name, RequestId: onceID()}
 	if _, err = c.Schedules().DeleteSchedule(ctx, request); hasReason(err, "RESOURCE_NOT_FOUND") {
-		return false, nil
+		// Otherwise a mistyped queue would look like a reminder that was already sent.
+		_, err = c.queueARN(ctx, queue)
+		return false, err
 	}
 	return err == nil, withSetupAdvice(err, queueName)
 }

@@ -66,7 +66,10 @@ export class Reminders {
 
   async cancel(queue: string, name: string): Promise<boolean> {
     const deleted = this.#services.schedules.deleteSchedule(once({ groupName: groupOf(queue, name), name }));
-    return (await unless("RESOURCE_NOT_FOUND", deleted)) !== undefined;
+    if ((await unless("RESOURCE_NOT_FOUND", deleted)) !== undefined) return true;
+    // Otherwise a mistyped queue would look like a reminder that was already sent.
+    await this.#arnOf(queue);
+    return false;
   }
 
   async #createOrUpdate(definition: Definition): Promise<{ warnings: Warning[] }> {

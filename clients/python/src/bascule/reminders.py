@@ -64,6 +64,8 @@ class Reminders:
             self._schedules.delete_schedule(group_name=_group(queue), name=entries.text("name", name))
         except Error as error:
             if error.reason == "RESOURCE_NOT_FOUND":
+                # Otherwise a mistyped queue would look like a reminder that was already sent.
+                self._arn(queue)
                 return False
             raise
         return True

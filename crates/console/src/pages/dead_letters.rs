@@ -27,7 +27,13 @@ pub(super) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         Ok(names) => by_bus(visit, &names).await,
         Err(refusal) => html! { p { "The buses cannot be listed. Enter the name of one." } (parts::refusal(&refusal)) },
     };
-    Ok(Page::new("Dead letters", html! { (filter) (content) }))
+    Ok(Page::new(
+        "Dead letters",
+        html! {
+            (filter) (content)
+            p.muted { "These are the dead letters that buses keep. For those in dead-letter queues, see " a href="/queues" { "Queues" } "." }
+        },
+    ))
 }
 
 /// Shows which of the first buses have dead letters.

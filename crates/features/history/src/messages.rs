@@ -101,7 +101,7 @@ impl EventRecord {
             self.steps_of(target).filter(|it| !matches!(it.kind(), StepKind::Received | StepKind::ReturnedUnread))
         {
             let is_dead = deciding.is_some_and(|it| it.kind() == StepKind::DeadLettered);
-            if !(is_dead && matches!(step.kind(), StepKind::Deleted | StepKind::Failed)) {
+            if !(is_dead && matches!(step.kind(), StepKind::Deleted | StepKind::Purged | StepKind::Failed)) {
                 deciding = Some(step);
             }
         }

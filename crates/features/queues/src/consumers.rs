@@ -53,7 +53,8 @@ impl Consumer {
         let identity = Identity {
             principal_arn: permit.resolved_caller().map(|caller| caller.arn().to_owned()).unwrap_or_default(),
             address: address.map(|address| address.to_canonical().to_string()).unwrap_or_default(),
-            user_agent: user_agent.chars().take(USER_AGENT_LIMIT_CHARS).collect(),
+            // The rest can differ from call to call, as with AWS's SDKs.
+            user_agent: user_agent.split(' ').next().unwrap_or_default().chars().take(USER_AGENT_LIMIT_CHARS).collect(),
         };
         Self { account: permit.account(), queue, id: identity.id(), identity }
     }
@@ -67,10 +68,13 @@ impl Consumer {
     }
 }
 
+/// By the queue and the consumer's id.
+type OfAccount = BTreeMap<(Uid, u64), (Identity, Activity)>;
+
 #[derive(Default)]
 struct State {
-    /// By the queue's account, and then by the queue and the consumer's id.
-    accounts: BTreeMap<AccountId, BTreeMap<(Uid, u64), (Identity, Activity)>>,
+    /// By the queue's account.
+    accounts: BTreeMap<AccountId, OfAccount>,
     holders: Holders,
     swept: Option<BootMillis>,
 }
@@ -117,8 +121,8 @@ impl Consumers {
         for place in places {
             match call {
                 Call::Receive { .. } | Call::Extension => state.holders.set(*place, consumer.id, wall),
-                Call::Failure => state.holders.set(*place, 0, wall),
-                Call::Deletion => state.holders.remove(place),
+                Call::Failure { .. } => state.holders.set(*place, 0, wall),
+                Call::Deletion | Call::LateDeletion => state.holders.remove(place),
             }
         }
     }

@@ -3,7 +3,7 @@
 use bascule_api::v1::QueueProblem as Problem;
 use bascule_model::queue::Queue;
 
-use crate::consumers::report::{Rate, Report};
+use crate::consumers::report::{Identity, Rate, Report};
 
 /// Messages that wait longer than this show that consumers are slow or stuck.
 const LATE_S: u64 = 60;
@@ -11,6 +11,8 @@ const LATE_S: u64 = 60;
 const TROUBLED_SHARE: f64 = 0.2;
 /// Their share counts for this long after the last.
 const RECENT_MS: u64 = 120_000;
+/// A message that has used up its receives is a problem of its queue for this long.
+const EXHAUSTED_MS: u64 = 300_000;
 
 /// All that is known about a queue.
 pub(crate) struct Facts<'a> {
@@ -59,7 +61,14 @@ impl Facts<'_> {
             Self::stuck,
             Self::slow,
         ];
-        let fine = || (Problem::None, "No problem was found.".to_owned(), String::new());
+        let fine = || {
+            let other = self
+                .settings
+                .redrive
+                .as_ref()
+                .map(|it| format!(" Any failed messages are in `{}`, which has its own status.", it.to.resource()));
+            (Problem::None, format!("No problem was found.{}", other.unwrap_or_default()), String::new())
+        };
         checks.into_iter().find_map(|check| check(self)).unwrap_or_else(fine)
     }
 
@@ -83,12 +92,18 @@ impl Facts<'_> {
         self.count() > 0 && (is_frequent || deleted.since_ms.is_none_or(|deleted_ms| since_ms <= deleted_ms))
     }
 
+    fn happened_within(&self, rate: fn(&Report) -> Rate, limit_ms: u64) -> bool {
+        self.total(rate).since_ms.is_some_and(|ms| ms < limit_ms)
+    }
+
     fn what_becomes_of_failures(&self) -> String {
+        let is_fifo = self.settings.name.as_str().ends_with(".fifo");
+        let blocks = if is_fifo { "Such a message holds back all later messages of its group. " } else { "" };
         match &self.settings.redrive {
-            Some(redrive) => {
-                format!("After {} receives, a message moves to `{}`.", redrive.after, redrive.to.resource())
+            Some(it) => format!("{blocks}After {} receives, a message moves to `{}`.", it.after, it.to.resource()),
+            None => {
+                format!("{blocks}The queue has no dead-letter queue, so such a message comes again until it expires.")
             }
-            None => "The queue has no dead-letter queue, so such a message comes again until it expires.".to_owned(),
         }
     }
 
@@ -105,7 +120,8 @@ impl Facts<'_> {
         (self.is_dead_letter_queue && self.count() > 0 && !is_drained).then(|| {
             let summary = format!("This dead-letter queue has {} that failed.", messages(self.count()));
             let advice = format!(
-                "Read the errors with `bascule queue peek {name}`, and fix their cause. Then send back the messages of \
+                "Read the errors with `bascule queue peek {name}`, and fix their cause. A message without an error has \
+                 crashed its consumer or timed out. Then send back the messages of \
                  consumers with `bascule queue move start {name}`, or those of rules with `bascule dead-letter redrive \
                  --queue {name} --all`."
             );
@@ -139,7 +155,7 @@ impl Facts<'_> {
             let summary = format!("The queue has {}, and no consumer is active. {last}", messages(self.visible));
             let advice = format!(
                 "Start a consumer: messages expire after {}. If one is running, check which queue it reads, and look for \
-                 denied calls with `bascule audit lookup --category data --refused`.",
+                 denied calls with `bascule audit lookup --refused`.",
                 duration(self.settings.retention_s.into())
             );
             (Problem::NoConsumer, summary, advice)
@@ -157,32 +173,62 @@ impl Facts<'_> {
         (self.count() > 0).then(|| (Problem::DeleteDenied, summary, advice.to_owned()))
     }
 
+    /// Returns a consumer that fails on everything, if it is the only one with errors and others succeed.
+    fn only_failing_consumer(&self) -> Option<&Identity> {
+        let is_recent = |rate: Rate| rate.since_ms.is_some_and(|ms| ms < RECENT_MS);
+        let (failing, others): (Vec<_>, Vec<_>) = self.consumers.iter().partition(|it| is_recent(it.failed));
+        let [only] = failing[..] else { return None };
+        (!is_recent(only.deleted) && others.iter().any(|it| is_recent(it.deleted))).then_some(&only.identity)
+    }
+
     fn failing(&self) -> Option<Finding> {
-        self.is_common(|it| it.failed).then(|| {
+        let has_moved = self.happened_within(|it| it.last_failures, EXHAUSTED_MS);
+        (has_moved || self.is_common(|it| it.failed)).then(|| {
             let last = duration(self.total(|it| it.failed).since_ms.unwrap_or_default() / 1_000);
             let summary = format!("Handlers report errors, last {last} ago. {}", self.what_becomes_of_failures());
-            let advice =
-                format!("Read the errors with `bascule queue peek {}`, and fix their cause.", self.settings.name);
-            (Problem::HandlerFailing, summary, advice)
+            let moved_to = self.settings.redrive.as_ref().filter(|_| has_moved).map(|it| it.to.resource());
+            let place = moved_to.unwrap_or(self.settings.name.as_str());
+            let advice = format!("Read the errors with `bascule queue peek {place}`, and fix their cause.");
+            match self.only_failing_consumer() {
+                Some(Identity { principal_arn, address, .. }) => (
+                    Problem::HandlerFailing,
+                    format!("Only `{principal_arn}` at {address} fails; the other consumers succeed. {summary}"),
+                    format!("Stop or repair that consumer. {advice}"),
+                ),
+                None => (Problem::HandlerFailing, summary, advice),
+            }
         })
     }
 
     fn not_deleted(&self) -> Option<Finding> {
-        self.is_common(|it| it.repeated).then(|| {
+        (self.happened_within(|it| it.last_repeats, EXHAUSTED_MS) || self.is_common(|it| it.repeated)).then(|| {
             let (name, timeout) = (&self.settings.name, duration(self.settings.visibility_s.into()));
-            let next = self.what_becomes_of_failures();
-            let summary = format!("Messages are received again, without a deletion or a reported error before. {next}");
-            let deletes = self.total(|it| it.deleted).since_ms.is_some_and(|ms| ms < RECENT_MS);
-            let too_long = format!(
-                "jobs take longer than the visibility timeout of {timeout}, raise it with `bascule queue update {name} \
-                 --visibility-timeout SECONDS`."
-            );
-            let advice = if deletes {
-                format!("If {too_long} Otherwise, look in the consumer's log for crashes on some messages.")
+            let raise = format!("raise the timeout with `bascule queue update {name} --visibility-timeout SECONDS`");
+            let (cause, advice) = if self.happened_within(|it| it.late_deletions, RECENT_MS) {
+                (
+                    format!("Jobs take longer than the visibility timeout of {timeout}, so they run more than once."),
+                    format!("Let the consumer extend the timeout while it works, or {raise}."),
+                )
+            } else if self.happened_within(|it| it.deleted, RECENT_MS) {
+                (
+                    "Some messages come again and again, while others are deleted. The consumer crashes or fails on \
+                     them, and reports no error."
+                        .to_owned(),
+                    format!(
+                        "Look at the messages with the most receives (`bascule queue peek {name}`), and find their \
+                         error in the consumer's log. If the process was killed, check its memory."
+                    ),
+                )
             } else {
-                format!("No message is being deleted: look in the consumer's log for a crash or a missing delete. If {too_long}")
+                (
+                    "Messages come again and again. None is deleted, and no error is reported.".to_owned(),
+                    format!(
+                        "Check that the consumer deletes each message after its work, and look in its log for a crash. \
+                         If jobs take longer than {timeout}, {raise}."
+                    ),
+                )
             };
-            (Problem::NotDeleted, summary, advice)
+            (Problem::NotDeleted, format!("{cause} {}", self.what_becomes_of_failures()), advice)
         })
     }
 
@@ -228,10 +274,44 @@ mod tests {
         Rate { per_second, since_ms: Some(since_s * 1_000) }
     }
 
+    fn waiting(settings: &Queue) -> Facts<'_> {
+        Facts {
+            settings,
+            visible: 3,
+            in_flight: 0,
+            waited_s: 1,
+            age_s: 1,
+            is_full: false,
+            is_dead_letter_queue: false,
+            has_key_problem: false,
+            consumers: &[],
+            is_complete: true,
+        }
+    }
+
+    #[test]
+    fn the_words_tell_similar_causes_apart() {
+        let healthy = Report { is_active: true, received: rate(1.0, 0), deleted: rate(1.0, 0), ..Report::default() };
+        let repeating = Report { repeated: rate(0.5, 0), ..healthy.clone() };
+        let broken = Report { failed: rate(1.0, 0), deleted: Rate::default(), ..healthy.clone() };
+        for (name, consumers, expected) in [
+            ("jobs", vec![Report { late_deletions: rate(0.5, 0), ..repeating.clone() }], "Jobs take longer"),
+            ("jobs", vec![repeating.clone()], "while others are deleted"),
+            ("jobs.fifo", vec![repeating.clone()], "holds back all later messages of its group"),
+            ("jobs", vec![Report { deleted: Rate::default(), ..repeating }], "None is deleted"),
+            ("jobs", vec![healthy, broken.clone()], "the other consumers succeed"),
+            ("jobs", vec![broken], "Handlers report errors"),
+        ] {
+            let settings = Queue::new(QueueName::parse(name).unwrap());
+            let (_, summary, _) = Facts { consumers: &consumers, ..waiting(&settings) }.finding();
+            assert!(summary.contains(expected), "{summary}");
+        }
+    }
+
     #[test]
     fn each_situation_gets_its_problem() {
         type Change = fn(&mut Facts<'_>, &mut Report);
-        let cases: [(&str, Change, Problem); 20] = [
+        let cases: [(&str, Change, Problem); 23] = [
             ("working", |_, _| {}, Problem::None),
             ("a key is disabled", |it, _| it.has_key_problem = true, Problem::KeyUnavailable),
             ("a dead-letter queue that is drained", |it, _| it.is_dead_letter_queue = true, Problem::None),
@@ -250,6 +330,17 @@ mod tests {
                 Problem::HandlerFailing,
             ),
             ("errors that have ended", |it, by| (it.visible, by.failed) = (0, rate(5.0, 2)), Problem::None),
+            (
+                "a rare error that made a dead letter",
+                |it, by| (it.visible, by.last_failures) = (0, rate(0.0, 200)),
+                Problem::HandlerFailing,
+            ),
+            (
+                "a rare crash that made one",
+                |it, by| (it.visible, by.last_repeats) = (0, rate(0.0, 200)),
+                Problem::NotDeleted,
+            ),
+            ("long ago", |_, by| (by.last_failures, by.last_repeats) = (rate(0.0, 300), rate(0.0, 300)), Problem::None),
             ("a rare repeat", |_, by| by.repeated = rate(0.1, 2), Problem::None),
             ("many repeats", |_, by| by.repeated = rate(5.0, 2), Problem::NotDeleted),
             (
@@ -267,18 +358,7 @@ mod tests {
         ];
         for (name, change, expected) in cases {
             let settings = Queue::new(QueueName::parse("jobs").unwrap());
-            let mut facts = Facts {
-                settings: &settings,
-                visible: 3,
-                in_flight: 0,
-                waited_s: 1,
-                age_s: 1,
-                is_full: false,
-                is_dead_letter_queue: false,
-                has_key_problem: false,
-                consumers: &[],
-                is_complete: true,
-            };
+            let mut facts = waiting(&settings);
             let mut consumer =
                 Report { is_active: true, received: rate(10.0, 0), deleted: rate(10.0, 0), ..Report::default() };
             change(&mut facts, &mut consumer);

@@ -19,7 +19,7 @@ use crate::html::format;
 use crate::pages::map::selection::{Filter, Fold, Rank, pick};
 use crate::pages::map::totals::{METRICS, Totals};
 use crate::pages::pipes;
-use crate::pages::queues::ListedQueue;
+use crate::pages::queues::{ListedQueue, problem};
 use crate::visit::Visit;
 
 /// Buses that are drawn. Each takes a search for its senders.
@@ -34,6 +34,8 @@ const MORE_RULES_CALLS: usize = 12;
 const QUEUES_CALLS: usize = 5;
 /// The newest events of a bus, whose origins are its senders.
 pub(super) const SAMPLE_EVENTS: u32 = 50;
+/// How many rules show whether the viewer may read targets.
+const PROBED_RULES_COUNT: usize = 3;
 /// How old those events may be.
 const SAMPLE_MS: u64 = 3_600_000;
 
@@ -124,6 +126,9 @@ impl Survey {
         }
         self.has_all_queues = queues.as_ref().is_ok_and(|(_, next_page_token)| next_page_token.is_empty());
         self.queues = self.first_page("Queues and their consumers", queues);
+        if self.queues.iter().any(|it| problem::of(&it.status).is_some_and(|(severity, _)| !severity.is_trouble())) {
+            self.left_out.insert("The problems of some queues, which could not be checked.".to_owned());
+        }
         self.webhooks = self.first_page("Webhook sources", webhooks.map(|it| (it.webhook_sources, it.next_page_token)));
         self.partners = self.first_page("Partners", partners.map(|it| (it.event_sources, it.next_page_token)));
         self.schedules = self.first_page("Schedules", schedules.map(|it| (it.schedules, it.next_page_token)));
@@ -222,7 +227,7 @@ impl Survey {
     async fn read_details(&mut self, visit: &Visit<'_>) {
         let mut pipes: Vec<Pipe> = std::mem::take(&mut self.pipes).into_iter().map(|(pipe, _)| pipe).collect();
         pipes.retain(|it| self.shows(&it.name, &it.target));
-        let (mut targets, mut samples) = (Vec::new(), Vec::new());
+        let mut samples = Vec::new();
         for bus in &self.buses {
             samples.push(visit.call(SearchEventsRequest {
                 event_bus_name: bus.name.clone(),
@@ -230,13 +235,13 @@ impl Survey {
                 page_size: SAMPLE_EVENTS,
                 ..Default::default()
             }));
-            for (rule, _) in &bus.rules {
-                targets.push(read_targets(visit, &bus.name, &rule.name));
-            }
         }
+        let rules =
+            self.buses.iter().flat_map(|bus| bus.rules.iter().map(|(rule, _)| (bus.name.clone(), rule.name.clone())));
+        let rules: Vec<_> = rules.collect();
         let checked = &pipes[..pipes.len().min(PIPES_COUNT)];
         let (targets, samples, statuses) =
-            tokio::join!(join_all(targets), join_all(samples), pipes::statuses(visit, checked));
+            tokio::join!(read_all_targets(visit, &rules), join_all(samples), pipes::statuses(visit, checked));
         let (mut buses, mut targets) = (std::mem::take(&mut self.buses), targets.into_iter());
         for (bus, sample) in buses.iter_mut().zip(samples) {
             bus.sample = self.or_note(&format!("The senders of `{}`", bus.name), sample).unwrap_or_default().events;
@@ -271,14 +276,33 @@ async fn list_queues(visit: &Visit<'_>) -> Result<(Vec<ListedQueue>, String), Re
     Ok((all, token))
 }
 
-/// Returns the targets of a rule if there is a way to read them, and whether their state was read too.
-async fn read_targets(visit: &Visit<'_>, bus: &str, rule: &str) -> (Option<Vec<TargetDelivery>>, Result<(), Refusal>) {
+/// The targets of a rule if there is a way to read them, and whether their state was read too.
+type Targets = (Option<Vec<TargetDelivery>>, Result<(), Refusal>);
+
+/// Many denials would look like an attack. So a call that is denied for the first rules is not made for the others.
+async fn read_all_targets(visit: &Visit<'_>, rules: &[(String, String)]) -> Vec<Targets> {
+    let (first, rest) = rules.split_at(rules.len().min(PROBED_RULES_COUNT));
+    let mut all = join_all(first.iter().map(|(bus, rule)| read_targets(visit, bus, rule, None))).await;
+    let denial_of = |it: &Targets| it.1.clone().err().filter(|refusal| refusal.reason == Reason::AccessDenied);
+    let denial = all.iter().map(denial_of).collect::<Option<Vec<_>>>().and_then(|mut denials| denials.pop());
+    match denial {
+        Some(denial) if all.iter().all(|it| it.0.is_none()) => all.resize(rules.len(), (None, Err(denial))),
+        _ => all.extend(join_all(rest.iter().map(|(bus, rule)| read_targets(visit, bus, rule, denial.clone()))).await),
+    }
+    all
+}
+
+/// With a `denial`, it does not ask for the state.
+async fn read_targets(visit: &Visit<'_>, bus: &str, rule: &str, denial: Option<Refusal>) -> Targets {
     let (event_bus_name, rule) = (bus.to_owned(), rule.to_owned());
     let describe =
         DescribeDeliveryRequest { event_bus_name: event_bus_name.clone(), rule: rule.clone(), ..Default::default() };
-    let refusal = match visit.call(describe).await {
-        Ok(it) => return (Some(it.targets), Ok(())),
-        Err(refusal) => refusal,
+    let refusal = match denial {
+        Some(denial) => denial,
+        None => match visit.call(describe).await {
+            Ok(it) => return (Some(it.targets), Ok(())),
+            Err(refusal) => refusal,
+        },
     };
     let listed = visit.call(ListTargetsByRuleRequest { event_bus_name, rule, allow_stale: true, ..Default::default() });
     let targets = listed.await.ok().map(|it| {

@@ -29,8 +29,10 @@ pub(in crate::pages) fn of(status: &QueueStatus) -> Option<(Severity, &'static s
 /// What to do. Some of the API's advice names commands for what the queue's page already shows or offers.
 pub(in crate::pages) fn advice(status: &QueueStatus) -> &str {
     match status.problem() {
-        QueueProblem::DeadLetters => "Fix the cause that their errors show, and then send them back or purge them.",
-        QueueProblem::HandlerFailing => "Fix the cause that the errors show. The messages are then retried.",
+        QueueProblem::DeadLetters => {
+            "Fix the cause that their errors show. A message without an error has crashed its consumer or timed out, so \
+             look in the consumer's log. Then send them back, or purge them."
+        }
         _ => &status.advice,
     }
 }

@@ -61,7 +61,7 @@ pub(super) fn for_problem(queue: Option<&Queue>, status: &QueueStatus) -> Html {
     let edit = |label| links::action(label, "put-queue", &[("name", &queue.name)]);
     let step = match status.problem() {
         QueueProblem::HandlerFailing if queue.redrive_policy.is_none() => edit("Set a dead-letter queue"),
-        QueueProblem::NotDeleted => edit("Change the visibility timeout"),
+        QueueProblem::NotDeleted => edit("Edit the timeout or the dead-letter queue"),
         QueueProblem::KeyUnavailable => parts::button("Show the keys", "/keys"),
         QueueProblem::DeleteDenied => {
             let keeps_messages =

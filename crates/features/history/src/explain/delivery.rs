@@ -160,8 +160,10 @@ impl Delivery<'_> {
         else {
             return self.say(EventOutcome::Delivered, Reason::Delivered, "");
         };
-        let detail = format!("No receive of its message in `{name}` is recorded.");
-        let advice = format!("`bascule queue status {name}` shows who consumes the queue.");
+        let is_fifo = queue.is_some_and(|queue| queue.is_fifo());
+        let waits = if is_fifo { " It waits until the earlier messages of its group are deleted." } else { "" };
+        let detail = format!("No receive of its message in `{name}` is recorded.{waits}");
+        let advice = format!("`bascule queue status {name}` shows who consumes the queue, and what holds it up.");
         Diagnosis { advice, ..self.say(EventOutcome::Delivered, Reason::Delivered, &detail) }
     }
 

@@ -78,12 +78,19 @@ impl InQueue<'_> {
         let delivered =
             |detail| Diagnosis { advice: String::new(), ..say(EventOutcome::Delivered, Reason::Delivered, detail) };
         Some(match deciding.map(MessageSteps::kind) {
+            Some(StepKind::Deleted) if count > 1 && error.is_empty() => Diagnosis {
+                advice: format!(
+                    "It came again without a reported error, so its work may have been done more than once. \
+                     `bascule queue status {queue}` says whether jobs outlast the visibility timeout."
+                ),
+                ..delivered(format!("A consumer has deleted its message. {received}"))
+            },
             Some(StepKind::Deleted) => delivered(format!("A consumer has deleted its message. {received}")),
             Some(StepKind::Expired) => {
                 say(EventOutcome::Dropped, Reason::MessageExpired, format!("{received} {error}"))
             }
             Some(StepKind::Purged) => say(EventOutcome::Cancelled, Reason::MessagePurged, received),
-            Some(StepKind::DeadLettered) if last.kind() == StepKind::Deleted => {
+            Some(StepKind::DeadLettered) if matches!(last.kind(), StepKind::Deleted | StepKind::Purged) => {
                 let detail = format!("{received} It was then deleted from the dead-letter queue. {error}");
                 let advice = "To process the event, put it again, or replay it from an archive.".to_owned();
                 Diagnosis { advice, ..say(EventOutcome::DeadLettered, Reason::MessageDeadLettered, detail) }

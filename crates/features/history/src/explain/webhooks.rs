@@ -21,7 +21,8 @@ fn of_attempt(attempt: &Attempt) -> Option<&'static str> {
         }
         (401 | 403 | 407, _) => {
             "The connection `{connection}` has no login, or one that the endpoint refuses. Set one, such as with `bascule \
-             connection update {connection} --token-file FILE`, or grant it the right at the endpoint."
+             connection update {connection} --token-file FILE`, or grant it the right at the endpoint. If the connection \
+             signs its requests, check instead that both sides have the same signing secret."
         }
         (404 | 405 | 410, _) => {
             "Check the URL and the method, and correct them with `bascule destination update {destination} --endpoint \

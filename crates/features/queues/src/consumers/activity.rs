@@ -19,11 +19,18 @@ pub(crate) enum Call {
     Receive {
         /// How many had been received before, without a reported error.
         repeats: usize,
+        /// Whether one of those has now used up its receives.
+        is_last_repeat: bool,
     },
     /// Any change of a visibility timeout.
     Extension,
     Deletion,
-    Failure,
+    /// It asks to delete a message that it received more than the queue's visibility timeout ago.
+    LateDeletion,
+    Failure {
+        /// Whether the message has moved to the dead-letter queue.
+        is_last: bool,
+    },
 }
 
 /// A count in which older messages weigh less.
@@ -62,13 +69,17 @@ pub(super) struct Activity {
     repeated: Counter,
     deleted: Counter,
     failed: Counter,
+    last_repeats: Counter,
+    last_failures: Counter,
+    late_deletions: Counter,
     pub(super) may_delete: bool,
     pub(super) right_checked: Option<BootMillis>,
 }
 
 impl Activity {
     pub(super) fn new(now: BootMillis) -> Self {
-        let [received, repeated, deleted, failed] = [Counter::default(); 4];
+        let [received, repeated, deleted, failed, last_repeats, last_failures, late_deletions] =
+            [Counter::default(); 7];
         let (first_seen, last_seen, right_checked) = (now, now, None);
         Self {
             first_seen,
@@ -80,6 +91,9 @@ impl Activity {
             repeated,
             deleted,
             failed,
+            last_repeats,
+            last_failures,
+            late_deletions,
             may_delete: true,
             right_checked,
         }
@@ -89,17 +103,22 @@ impl Activity {
         self.last_seen = now;
         self.unfinished_since = match call {
             Call::Receive { .. } => self.unfinished_since.or(Some(now)),
-            Call::Extension => self.unfinished_since,
-            Call::Deletion | Call::Failure => None,
+            Call::Extension | Call::LateDeletion => self.unfinished_since,
+            Call::Deletion | Call::Failure { .. } => None,
         };
         match call {
-            Call::Receive { repeats } => {
+            Call::Receive { repeats, is_last_repeat } => {
+                self.last_repeats.add(is_last_repeat.into(), now);
                 self.received.add(messages, now);
                 self.repeated.add(repeats, now);
             }
             Call::Extension => {}
             Call::Deletion => self.deleted.add(messages, now),
-            Call::Failure => self.failed.add(messages, now),
+            Call::LateDeletion => self.late_deletions.add(1, now),
+            Call::Failure { is_last } => {
+                self.failed.add(messages, now);
+                self.last_failures.add(is_last.into(), now);
+            }
         }
     }
 
@@ -135,6 +154,9 @@ impl Activity {
             repeated: rate(self.repeated),
             deleted: rate(self.deleted),
             failed: rate(self.failed),
+            last_repeats: rate(self.last_repeats),
+            last_failures: rate(self.last_failures),
+            late_deletions: rate(self.late_deletions),
             unfinished_ms: self.unfinished_since.map_or(0, |since| now.since(since)),
             is_delete_denied: !self.may_delete,
         }

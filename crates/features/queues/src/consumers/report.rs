@@ -97,6 +97,15 @@ pub(crate) struct Report {
     /// How long it has been receiving without finishing a message through the same node.
     #[prost(uint64, tag = "10")]
     pub(crate) unfinished_ms: u64,
+    /// The repeats that used up a message's receives.
+    #[prost(message, required, tag = "11")]
+    pub(crate) last_repeats: Rate,
+    /// The failures that moved a message to the dead-letter queue.
+    #[prost(message, required, tag = "12")]
+    pub(crate) last_failures: Rate,
+    /// The deletions that came after the queue's visibility timeout.
+    #[prost(message, required, tag = "13")]
+    pub(crate) late_deletions: Rate,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -132,6 +141,9 @@ pub(crate) fn merge(reports: impl Iterator<Item = Report>) -> Vec<Report> {
             repeated: last.repeated.plus(other.repeated),
             deleted: last.deleted.plus(other.deleted),
             failed: last.failed.plus(other.failed),
+            last_repeats: last.last_repeats.plus(other.last_repeats),
+            last_failures: last.last_failures.plus(other.last_failures),
+            late_deletions: last.late_deletions.plus(other.late_deletions),
             unfinished_ms: last.unfinished_ms.max(other.unfinished_ms),
             ..last
         };

@@ -139,7 +139,12 @@ impl Handlers {
             return Err(stale());
         }
         let consumer = Consumer::of(&permit, queue.uid);
-        self.state.consumers.note(&consumer, Call::Failure, &[Place::of(group, receipt)], &*self.services.clock);
+        self.state.consumers.note(
+            &consumer,
+            Call::Failure { is_last: result == SettleResult::Deleted },
+            &[Place::of(group, receipt)],
+            &*self.services.clock,
+        );
         Ok(response)
     }
 }

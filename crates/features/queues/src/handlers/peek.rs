@@ -52,7 +52,7 @@ fn keep_oldest(rows: &mut Vec<Row>, limit: usize) {
 
 /// Returns the id in the body of a message that a rule has sent, if the body is an event.
 fn id_in_body(message: &QueueMessage) -> Option<String> {
-    let body = Some(&message.body).filter(|_| message.event_id.is_empty() && message.sender_id == EVENTS_SERVICE)?;
+    let body = (message.event_id.is_empty() && message.sender_id == EVENTS_SERVICE).then_some(&message.body)?;
     let event: serde_json::Value = serde_json::from_str(body).ok()?;
     event.get("detail-type")?;
     EventId::parse(event.get("id")?.as_str()?).map(|id| id.to_string())

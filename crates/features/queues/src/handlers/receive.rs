@@ -284,9 +284,16 @@ impl Handlers {
     /// Tells the list of consumers, the history and the metrics who gets these messages.
     fn report_receive(&self, (permit, consumer): Receiver<'_>, view: &View, group: GroupId, sent: &[LeasedMessage]) {
         let (clock, messages) = (&*self.services.clock, || sent.iter().map(|it| &it.message));
-        let repeats = messages().filter(|it| it.receive_count() > 1 && it.last_error().is_empty()).count();
+        let repeated = || messages().filter(|it| it.receive_count() > 1 && it.last_error().is_empty());
+        let redrive = view.queue_by_uid(consumer.queue).and_then(|queue| queue.settings.redrive.as_ref());
+        let is_last_repeat = redrive.is_some_and(|redrive| repeated().any(|it| it.receive_count() >= redrive.after));
         let places: Vec<_> = sent.iter().map(|it| Place::of(group, it.receipt)).collect();
-        self.state.consumers.note(consumer, Call::Receive { repeats }, &places, clock);
+        self.state.consumers.note(
+            consumer,
+            Call::Receive { repeats: repeated().count(), is_last_repeat },
+            &places,
+            clock,
+        );
         self.state.consumers.check_right(consumer, permit, clock.boot());
         let mut ids = Vec::with_capacity(sent.len() * ID_BYTES);
         ids.extend(messages().flat_map(|it| it.delivery_id().unwrap_or_default().0));

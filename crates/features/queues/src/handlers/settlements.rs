@@ -15,7 +15,7 @@ use bascule_handlers::{ApiService, request_fields};
 use bascule_ingress::stack::{Authorized, Validated};
 use bascule_ingress::{errors, handlers};
 use bascule_model::limits::VISIBILITY_LIMIT_SECONDS;
-use bascule_model::uid::{GroupId, Uid};
+use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::shard::Settlement;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::shard::reply::SettleResult;
@@ -91,13 +91,14 @@ impl Handlers {
             validated.into_parts();
         let view = self.services.view_store.current();
         let uid = ApiService::find_queue(&view, &permit, &queue)?.uid;
-        let (mut results, mut of_group) = self.group_receipts(uid, handles, visible_in_ms);
+        let consumer = Consumer::of(&permit, uid);
+        let (mut results, mut of_group) = self.group_receipts(&consumer, handles, visible_in_ms);
         if fail_beyond_limit && of_group.values().flatten().any(|(_, it)| it.visible_in_ms != visible_in_ms) {
             return Err(beyond_limit(visible_in_ms.unwrap_or_default() / 1_000));
         }
         of_group.values_mut().flatten().for_each(|(_, settlement)| settlement.unseen = is_unread);
         if !validate_only {
-            self.apply_settlements(&Consumer::of(&permit, uid), &mut results, of_group).await;
+            self.apply_settlements(&consumer, &mut results, of_group).await;
         }
         Ok((results, view.index.0))
     }
@@ -105,18 +106,19 @@ impl Handlers {
     /// Verifies the handles locally and groups the valid ones by shard group.
     pub(super) fn group_receipts(
         &self,
-        uid: Uid,
+        consumer: &Consumer,
         handles: Vec<String>,
         visible_in_ms: Option<u64>,
     ) -> (Vec<ReceiptResult>, Settlements) {
         let mut results = Vec::with_capacity(handles.len());
         let mut of_group = Settlements::new();
-        let accepts_older = self.services.view_store.current().has(Feature::OlderReceipts);
+        let (view, uid, now) = (self.services.view_store.current(), consumer.queue, self.services.clock.wall());
+        let (accepts_older, mut longest_ms) = (view.has(Feature::OlderReceipts), 0);
         for (at, handle) in handles.into_iter().enumerate() {
             let result =
                 receipts::read(&self.services.handles, uid, &handle).and_then(|(group, receipt, received_at)| {
-                    let capped =
-                        visible_in_ms.map(|ms| receipts::cap_visibility(ms, received_at, self.services.clock.wall()));
+                    longest_ms = received_at.map_or(0, |time| now.since(time)).max(longest_ms);
+                    let capped = visible_in_ms.map(|ms| receipts::cap_visibility(ms, received_at, now));
                     if capped == Some(0) && visible_in_ms != capped {
                         let message = "the message was received over 12 hours ago and cannot stay hidden";
                         return Err(Refusal::new(Reason::ReceiptHandleStale, message));
@@ -127,6 +129,10 @@ impl Handlers {
                     Ok(SettleResult::Gone)
                 });
             results.push((handle, result));
+        }
+        let is_late = view.queue_by_uid(uid).is_some_and(|it| longest_ms > u64::from(it.settings.visibility_s) * 1_000);
+        if is_late && visible_in_ms.is_none() {
+            self.state.consumers.note(consumer, Call::LateDeletion, &[], &*self.services.clock);
         }
         (results, of_group)
     }

@@ -41,8 +41,9 @@ fn redrive(after: u32) -> Option<Redrive> {
 fn a_failed_message_keeps_its_error_and_comes_again_or_moves() {
     use SettleResult::{Deleted, Moved, Stale};
     type Change = fn(&mut Case);
-    // The change, the result, and in which queue and when the message is next received with its error.
-    let cases: [(Change, SettleResult, Option<(u64, u64)>); 11] = [
+    // In which queue and when the message is next received with its error.
+    type Next = Option<(u64, u64)>;
+    let cases: [(Change, SettleResult, Next); 11] = [
         (|_| {}, Moved, Some((QUEUE, 31))),
         (|it| it.fail.visible_in_ms = Some(0), Moved, Some((QUEUE, 2))),
         (|it| it.fail.visible_in_ms = Some(50), Moved, Some((QUEUE, 52))),

@@ -22,7 +22,7 @@ pub(super) async fn apply(
     let sizes: Vec<_> = requests.iter().map(Vec::len).collect();
     let handles: Vec<_> = requests.into_iter().flatten().collect();
     audit.enter(|| audit::note(|facts| facts.parameters = format!(r#"{{"entryCount":{}}}"#, handles.len())));
-    let (mut outcomes, of_group) = service.group_receipts(consumer.queue, handles, visible_in_ms);
+    let (mut outcomes, of_group) = service.group_receipts(&consumer, handles, visible_in_ms);
     audit.scope(service.apply_settlements(&consumer, &mut outcomes, of_group)).await;
     let all = SubscribeSettled { results: outcomes.into_iter().map(|it| settled(it, visible_in_ms)).collect() };
     audit.finish(Ok(&all));

@@ -93,6 +93,8 @@ final class Reminders {
             return true;
         } catch (BasculeException failure) {
             if (NOT_FOUND.equals(failure.reason())) {
+                // Otherwise a mistyped queue would look like a reminder that was already sent.
+                arn(queue);
                 return false;
             }
             throw withSetupAdvice(failure, queueName);
