@@ -10,6 +10,7 @@ use bascule_api::v1::PutEventsRequestEntry;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::Problem;
 use bascule_cli_io::inputs::events::{Events, Origin};
+use bascule_cli_io::inputs::time;
 use bascule_cli_io::limits::{BATCH_MAX_BYTES, BATCH_MAX_COUNT, ENTRY_TIME_BYTES};
 use bascule_model::time::Millis;
 
@@ -60,6 +61,14 @@ pub fn check(path: &Path, mut events: Events) -> Result<(), Error> {
         |(_, it): (Origin, Problem)| Problem { text: it.text + "; nothing was sent", ..it }.in_file(path, FORM);
     while next(&mut events).map_err(refuse)?.is_some() {}
     Ok(())
+}
+
+/// Parses the flag for an event's time into Unix seconds.
+///
+/// # Errors
+/// Fails like [`time::parse_or_ago`].
+pub fn time_flag(text: &str) -> Result<u64, String> {
+    time::parse_or_ago(text).map(|millis| millis.0 / 1_000)
 }
 
 /// Parses an RFC 3339 timestamp into Unix seconds.

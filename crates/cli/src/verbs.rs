@@ -456,8 +456,7 @@ pub struct ReadArgs {
 /// # Errors
 /// Fails if a name cannot be resolved, or like [`run`].
 pub async fn run_with_names(noun: Noun, names: Names, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
-    let resolved = Box::pin(names.resolve(noun, ctx)).await;
-    run(resolved.map_err(|error| ctx.connector.source().annotate_error(error))?, ctx).await
+    Box::pin(names.run(noun, ctx)).await
 }
 
 /// Runs a parsed command.

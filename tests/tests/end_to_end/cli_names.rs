@@ -50,8 +50,13 @@ async fn policies_roles_units_and_accounts_go_by_name() -> Outcome {
             ("role assume nobody", 3, "ACCESS_DENIED"),
             ("role create shop --path /rules/ --for-rules --rule default/r -o json", 0, "000000000000:rule/r"),
             ("authz explain shop events:PutEvents", 2, "write one of `user/team/shop`, `role/rules/shop`"),
-            (&format!("rule put r {PATTERN} --role-arn shop"), 0, "written"),
-            ("rule describe r", 0, ":role/rules/shop"),
+            (&format!("rule put r {PATTERN}"), 0, "written"),
+            ("queue create orders", 0, "created"),
+            ("target put --rule r --id t --arn orders --role-arn shop", 0, "written"),
+            ("target list --rule r -o json", 0, ":role/rules/shop"),
+            ("target put --rule r --id t --arn orders --role-arn shop --request-id a", 1, "write `role/rules/shop`"),
+            (&format!("policy create BasculeOwn --document {ALLOW}"), 0, "created"),
+            ("user attach shop BasculeOwn", 0, "000000000000:policy/BasculeOwn"),
             (&format!("org unit create prod --parent {root}"), 0, "created"),
             ("org unit create eu --parent prod", 0, "created"),
             ("account create 000000000002 --name sales --parent eu", 0, "created"),
@@ -76,9 +81,10 @@ async fn a_bare_name_finds_its_kind_or_the_candidates() -> Outcome {
         &[
             (&format!("rule put r {PATTERN}"), 0, "written"),
             ("bus create orders", 0, "created"),
-            (&format!("{put} orders --create-role"), 0, "note: `orders` is the bus"),
+            (&format!("{put} orders"), 0, "for the bus, write `bus/orders`"),
+            ("target list --rule r", 0, "arn:aws:sqs:us-east-1:000000000000:orders"),
             ("log-group create orders", 0, "created"),
-            (&format!("{put} orders"), 2, "write one of `bus/orders`, `log-group/orders`"),
+            (&format!("{put} orders"), 0, "`bus/orders`; for the log group, write `log-group/orders`"),
             ("queue create orders", 0, "created"),
             (&format!("{put} orders"), 0, "written"),
             ("target list --rule r", 0, "arn:aws:sqs:us-east-1:000000000000:orders"),
@@ -87,7 +93,8 @@ async fn a_bare_name_finds_its_kind_or_the_candidates() -> Outcome {
             ("queue update orders --redrive-arn failed --max-receive-count 3 -o json", 0, "000000000000:failed"),
             ("queue update failed --redrive-allow none -o json", 0, "denyAll"),
             ("log-group create /shop/all", 0, "created"),
-            (&format!("{put} /shop/all"), 0, "log-group:/shop/all"),
+            (&format!("{put} /shop/all"), 0, "written"),
+            ("target list --rule r", 0, "log-group:/shop/all"),
             ("tag list orders", 2, "`bus/orders`, `queue/orders`, `log-group/orders`"),
             ("tag list nothing", 2, "no resource is named `nothing`"),
             ("encryption-key create main", 0, "created"),
@@ -96,6 +103,7 @@ async fn a_bare_name_finds_its_kind_or_the_candidates() -> Outcome {
             ("archive update kept --kms-key-identifier main", 0, "changed"),
             ("encryption-key rotate-data-keys kept", 0, ":archive/kept"),
             ("replay list --source-arn kept", 0, "no replays"),
+            ("replay start again --archive kept --from 1h --to now", 0, "started"),
             ("registry create shop", 0, "created"),
             ("schema create Order --registry shop --type draft4 --content {}", 0, "created"),
             ("validator create checked --schema-arn Order -o json", 0, "schema/shop/Order"),
@@ -219,5 +227,61 @@ async fn a_signed_webhook_is_one_command() -> Outcome {
     arrives("/ok/rotating", SignatureCheck::Valid).await?;
 
     check(&daemon, &[(&put("/ok/rotated", &["other"]), 0, "written")])?;
-    arrives("/ok/rotated", SignatureCheck::Invalid).await
+    arrives("/ok/rotated", SignatureCheck::Invalid).await?;
+
+    let update = "target update --rule r --id hook";
+    let targets = || command::run_json(&daemon, &["target", "list", "--rule", "r"]);
+    check(
+        &daemon,
+        &[
+            ("queue create failed", 0, "created"),
+            (&format!("{update} --max-retry-attempts 3 --dead-letter-arn failed --header A=1"), 0, "changed"),
+            (&format!("{update} --max-event-age-seconds 600 --header B=2 --input-path $.detail"), 0, "changed"),
+        ],
+    )?;
+    let before = targets()?;
+    let (target, right) = (&before["Targets"][0], folder.path().join("right"));
+    ensure!(target["RetryPolicy"]["MaximumRetryAttempts"] == 3 && target["DeadLetterConfig"].is_object(), "{target}");
+    assert_eq!(target["HttpParameters"]["HeaderParameters"], serde_json::json!({"A": "1", "B": "2"}));
+    check(&daemon, &[(&format!("{update} --url {}", receiver.url("/ok/moved")), 0, "changed")])?;
+    check(&daemon, &[(&format!("{update} --signing-secret-file {}", right.display()), 0, "changed")])?;
+    arrives("/ok/moved", SignatureCheck::Valid).await?;
+    check(&daemon, &[(&format!("{update} --url {}", receiver.url("/ok/again")), 0, "changed")])?;
+    arrives("/ok/again", SignatureCheck::Valid).await?;
+    assert_eq!(targets()?, before);
+    check(
+        &daemon,
+        &[
+            (&format!("{update} --dead-letter-arn="), 0, "changed"),
+            (
+                &put("/ok/put", &["right"]),
+                0,
+                "`--max-retry-attempts`, `--max-event-age-seconds`, `--header`, `--input-path`.",
+            ),
+            ("target put --rule r --id q --arn failed", 0, "written"),
+            (&format!("target update --rule r --id q --url {}", receiver.url("/ok")), 2, "was not put with `--url`"),
+        ],
+    )
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn messages_say_what_was_found_and_where() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    check(
+        &daemon,
+        &[
+            ("queue create jobs", 0, "undo: bascule queue delete jobs"),
+            ("queue send jobs --body job", 0, ""),
+            ("queue purge jobs", 0, "purged of 1 message\n"),
+            ("dead-letter list", 0, "no dead letters on bus `default`; `bascule queue list`"),
+            ("dead-letter redrive --all", 0, "no dead letters found on bus `default`"),
+            ("target list --rule r", 3, "rule `r` does not exist on bus `default`"),
+            ("target put --rule r --id t --arn jobs", 3, "rule `r` does not exist on bus `default`"),
+            ("target pause --rule r --id t", 3, "rule `r` does not exist on bus `default`"),
+        ],
+    )?;
+    let mut program = Command::new(Program::Command.find()?);
+    let again = program.args(["queue", "create", "jobs"]).env("BASCULE_CONTEXT", daemon.context_path()).output()?;
+    ensure!(String::from_utf8_lossy(&again.stdout).contains("exists") && again.stderr.is_empty(), "{again:?}");
+    Ok(())
 }

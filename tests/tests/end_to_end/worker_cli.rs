@@ -66,7 +66,7 @@ async fn a_failed_job_is_seen_from_its_event_to_the_dead_letter_queue() -> Outco
         2) echo 'retry-after 0 the bank is closed' > "$BASCULE_RESULT_FILE"; exit 1;;
         *) echo "give-up no order for $BASCULE_EVENT_ID" > "$BASCULE_RESULT_FILE";;
     esac"#;
-    let said = consume(&daemon, "--count 3 --backoff", script)?;
+    let said = consume(&daemon, "--count 3 --backoff --report-stderr", script)?;
     ensure!(said.code == Some(1) && said.errors.contains("0 deleted, 3 failed"), "{said:?}");
     ensure!(said.errors.contains("no \u{1b}[1mstock\n"), "{said:?}");
 
@@ -126,7 +126,17 @@ async fn fail_retries_or_gives_up_and_warns_if_it_cannot() -> Outcome {
 async fn consume_keeps_the_end_of_a_long_stderr_and_needs_no_temporary_folder() -> Outcome {
     let (daemon, _client) = jobs().await?;
     json_of(&daemon, "queue send jobs --body job")?;
-    let said = consume(&daemon, "--count 1 --backoff 0", "seq 100000 >&2; exit 9")?;
+    let said = consume(&daemon, "--count 1 --backoff 0", "echo token >&2; exit 8")?;
+    ensure!(said.errors.starts_with("token\n"), "{said:?}");
+    assert_eq!(json_of(&daemon, "queue peek jobs")?["Messages"][0]["LastError"], "exit status: 8");
+    let mut limited = Command::new("sh");
+    limited.args([
+        "-c",
+        r#"ulimit -n 256; exec "$0" queue consume jobs --concurrency 100 --count 1 --report-stderr -- false"#,
+    ]);
+    let said = finish(limited.arg(Program::Command.find()?).env("BASCULE_CONTEXT", daemon.context_path()))?;
+    ensure!(said.code == Some(2) && said.errors.contains("ulimit -n 364"), "{said:?}");
+    let said = consume(&daemon, "--count 1 --backoff 0 --report-stderr", "seq 100000 >&2; exit 9")?;
     assert_eq!(said.errors.lines().filter(|line| line.parse::<u32>().is_ok()).count(), 100_000);
     let peeked = json_of(&daemon, "queue peek jobs")?;
     let error = peeked["Messages"][0]["LastError"].as_str().unwrap_or_default();
@@ -138,8 +148,9 @@ async fn consume_keeps_the_end_of_a_long_stderr_and_needs_no_temporary_folder() 
             bascule(&daemon, "queue consume jobs --count 1 --backoff 0 -- sh -c")?.arg(script).env("TMPDIR", &folder),
         )
     };
-    let said = in_folder(r#"echo give-up > "$BASCULE_RESULT_FILE""#)?;
-    ensure!(said.errors.contains("set TMPDIR") && said.errors.contains("0 deleted, 1 failed"), "{said:?}");
+    let said = in_folder(r#"echo retry-after 0 "$BASCULE_RESULT_FILE" > "$BASCULE_RESULT_FILE""#)?;
+    let expected = if fs::exists("/dev/shm")? { "reported: /dev/shm/" } else { "set TMPDIR" };
+    ensure!(said.errors.contains(expected) && said.errors.contains("0 deleted, 1 failed"), "{said:?}");
     fs::create_dir(&folder)?;
     let said = in_folder(r#"echo later > "$BASCULE_RESULT_FILE""#)?;
     ensure!(said.errors.contains("but holds `later`") && said.errors.contains("0 deleted, 1 failed"), "{said:?}");
@@ -158,8 +169,11 @@ async fn consume_neither_waits_for_nor_kills_a_process_that_a_command_leaves_beh
     let script = r#"await() { while ! test -e "$1" && kill -0 $PPID; do sleep 0.05; done; }
         if mkdir first 2> /dev/null; then (await second; seq 100000 >&2 && touch written) > /dev/null &
         else touch second; await written; fi"#;
-    let said =
-        finish(bascule(&daemon, "queue consume jobs --count 2 -- sh -c")?.arg(script).current_dir(daemon.home()))?;
+    let said = finish(
+        bascule(&daemon, "queue consume jobs --count 2 --report-stderr -- sh -c")?
+            .arg(script)
+            .current_dir(daemon.home()),
+    )?;
     ensure!(said.code == Some(0) && said.errors.starts_with("1\n2\n"), "{:?}: {:.200}", said.code, said.errors);
     Ok(())
 }

@@ -8,13 +8,19 @@ use crate::clock;
 pub const HOUR_SECONDS: u32 = 3_600;
 const DAY_SECONDS: u32 = 86_400;
 
-/// Parses an RFC 3339 time, or a date, which means its start in UTC.
+/// The word for the present time by this machine's clock.
+pub const NOW: &str = "now";
+
+/// Parses an RFC 3339 time, `now`, or a date, which means its start in UTC. This is for times that lie ahead.
 ///
 /// # Errors
-/// Fails with a message that shows both forms.
+/// Fails with a message that shows the forms.
 pub fn parse(text: &str) -> Result<Millis, String> {
+    if text == NOW {
+        return Ok(clock::now());
+    }
     Millis::parse(text).or_else(|_| Millis::parse(&format!("{text}T00:00:00Z"))).map_err(|_| {
-        "expected a time with an offset, such as 2026-11-23T09:30:00Z, or a date, such as 2026-11-23, in 1970 or later"
+        "expected `now`, a time with an offset, such as 2026-11-23T09:30:00Z, or a date, such as 2026-11-23, in 1970 or later"
             .to_owned()
     })
 }
@@ -92,6 +98,12 @@ mod tests {
         ] {
             assert_eq!((period(text).ok(), parse_at(text, now).ok()), (seconds, time.map(Millis)), "{text}");
         }
+    }
+
+    #[test]
+    fn now_is_a_time() {
+        let before = clock::now();
+        assert!([parse(NOW), parse_or_ago(NOW)].into_iter().all(|time| time.unwrap() >= before));
     }
 
     #[test]

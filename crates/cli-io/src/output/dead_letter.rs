@@ -6,8 +6,9 @@ use crate::client::RemainingItems;
 use crate::output::record::Record;
 use crate::output::{CommandOutput, OutputBlock};
 
-/// Lists dead letters and notes whether there are more. Tables omit the event bodies.
-pub fn list(letters: &[DeadLetter], rest: RemainingItems) -> CommandOutput {
+/// Lists dead letters and notes whether there are more. Tables omit the event bodies. `place` is where they were
+/// looked for, such as "on bus `b`".
+pub fn list(letters: &[DeadLetter], rest: RemainingItems, place: &str) -> CommandOutput {
     let columns = [
         ("SINCE", "DeadLetteredTime"),
         ("EVENT", "EventId"),
@@ -20,7 +21,8 @@ pub fn list(letters: &[DeadLetter], rest: RemainingItems) -> CommandOutput {
     let more = [("TARGET ARN", "TARGET_ARN"), ("EXHAUSTED", "EXHAUSTED_RETRY_CONDITION")];
     let are_runs = letters.iter().any(|letter| !letter.schedule_arn.is_empty());
     let columns = columns.map(|it| if are_runs && it.0 == "RULE" { ("SCHEDULE", "SCHEDULE_ARN") } else { it });
-    let mut view = CommandOutput::list("DeadLetters", Record::all(letters), &columns, &more, "no dead letters");
+    let none = format!("no dead letters {place}; `bascule queue list` shows the messages in dead-letter queues");
+    let mut view = CommandOutput::list("DeadLetters", Record::all(letters), &columns, &more, &none);
     if rest == RemainingItems::More {
         view.add(OutputBlock::Line("there are more dead letters; raise `--limit` to list them".to_owned()));
         view.json = view.json.flag("Truncated", true);

@@ -429,7 +429,7 @@ fn dead_letters_and_deliveries() {
     };
     at!(letter.dead_lettered_time);
     check(
-        &dead_letter::list(&[letter], RemainingItems::Nothing),
+        &dead_letter::list(&[letter], RemainingItems::Nothing, "on bus `b`"),
         r"
 SINCE                 EVENT  TARGET  CODE     RETRIES  RULE   MESSAGE
 2026-11-23T09:30:00Z  e1     t       TIMEOUT  185      arn:r  no answer",
@@ -438,8 +438,9 @@ SINCE                 EVENT  TARGET  CODE     RETRIES  RULE   MESSAGE
             "RETRY_ATTEMPTS": 185, "DeadLetteredTime": "2026-11-23T09:30:00Z", "Event": "{}"}]}"#,
     );
     check(
-        &dead_letter::list(&[], RemainingItems::More),
-        "no dead letters\nthere are more dead letters; raise `--limit` to list them",
+        &dead_letter::list(&[], RemainingItems::More, "on bus `b`"),
+        "no dead letters on bus `b`; `bascule queue list` shows the messages in dead-letter queues\n\
+         there are more dead letters; raise `--limit` to list them",
         r#"{"DeadLetters": [], "Truncated": true}"#,
     );
     let target = TargetDelivery {

@@ -140,10 +140,6 @@ fn common_usage_mistakes_are_reported() {
         ("rule put paid --event-pattern {}", "error: unexpected argument '--event-pattern' found"),
         ("rule put paid --pattern {} --state on", "error: invalid value 'on' for '--state <STATE>'"),
         (
-            "target put --rule r --id a",
-            "error: the following required arguments were not provided: | --arn <TARGET|ARN>",
-        ),
-        (
             "target put --rule r --id a --arn b --max-retry-attempts many",
             "error: invalid value 'many' for '--max-retry-attempts <COUNT>'",
         ),

@@ -89,6 +89,11 @@ fn owner(bus: &str, schedule_group: Option<&str>) -> String {
     schedule_group.map_or_else(|| bus.to_owned(), bascule_cli_io::output::history::of_group)
 }
 
+/// Says where dead letters were looked for.
+fn place(bus: &str, schedule_group: Option<&str>) -> String {
+    schedule_group.map_or_else(|| format!("on bus `{bus}`"), |group| format!("in schedule group `{group}`"))
+}
+
 async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let client = ctx.connector.connect().await?;
     // Tables do not show event bodies, so do not fetch them.
@@ -109,5 +114,5 @@ async fn list(list: List, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         async move { page.await.map(|page| (page.dead_letters, page.next_page_token)) }
     })
     .await?;
-    Ok(CliOutcome::done(dead_letter::list(&letters, rest)))
+    Ok(CliOutcome::done(dead_letter::list(&letters, rest, &place(&list.bus, list.schedule_group.as_deref()))))
 }

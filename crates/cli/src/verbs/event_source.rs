@@ -120,8 +120,8 @@ pub struct Put {
     /// Resource that the event concerns; may be repeated
     #[arg(long = "resource", value_name = "ARN")]
     resources: Vec<String>,
-    /// Time of the event, in RFC 3339 format [default: the time it is accepted]
-    #[arg(long, value_parser = entries::seconds)]
+    /// Time of the event: an RFC 3339 time, a date in UTC, `now`, or a duration ago [default: when it is accepted]
+    #[arg(long, value_parser = entries::time_flag)]
     time: Option<u64>,
     /// Your id for the event; within 15 minutes, a repeat is stored once [default: a random id]
     #[arg(long)]

@@ -2,7 +2,8 @@
 //!
 //! In: what the user wrote, and what the argument accepts.
 //! Out: the ARN or id for the request.
-//! Never: picks one of several things with the same name, or calls the cluster for an ARN.
+//! Never: picks one of several things with the same name, or looks up an ARN or a name that release 0.4.0 took
+//! before the cluster has said that it does not exist.
 //!
 //! A flag takes part by having a value name from [`accepted::ALL`], such as `ROLE|ARN`. Its command then gets the ARN.
 
@@ -16,10 +17,12 @@ use bascule_model::arn::Scope;
 use bascule_model::name::AccountId;
 
 use crate::verbs::names::accepted::{Accepted, Miss};
+use crate::verbs::names::assumed::Assumed;
 use crate::verbs::names::kinds::{Form, Kind};
 
 pub mod accepted;
 pub mod arguments;
+pub mod assumed;
 mod kinds;
 #[cfg(test)]
 mod tests;
@@ -72,21 +75,21 @@ struct Found {
 pub struct Resolver<'a> {
     client: &'a ApiClient,
     scope: Option<Scope>,
-    /// What the user should know about how a name was understood.
-    pub notes: Vec<String>,
+    /// The names that were taken without a lookup, but may mean something else.
+    assumed: Vec<Assumed>,
 }
 
 impl<'a> Resolver<'a> {
     /// A resolver that asks through `client`.
     pub const fn new(client: &'a ApiClient) -> Self {
-        Self { client, scope: None, notes: Vec::new() }
+        Self { client, scope: None, assumed: Vec::new() }
     }
 
     /// Returns the ARN or id that `text` stands for. `flag` is for errors.
     ///
     /// # Errors
     /// Fails if the name is unknown or ambiguous, or if it cannot be looked up.
-    pub async fn resolve(&mut self, flag: &str, accepted: &Accepted, text: &str) -> Result<String, Error> {
+    pub async fn resolve(&mut self, flag: &str, accepted: &'static Accepted, text: &str) -> Result<String, Error> {
         if !accepted.is_name(text) {
             return Ok(text.to_owned());
         }
@@ -98,16 +101,27 @@ impl<'a> Resolver<'a> {
                     only(flag, name, found)?.map(|it| it.value).ok_or_else(|| unknown(flag, name, kind.noun, &[kind]))
                 }
             },
-            None => self.resolve_bare(flag, accepted, text).await,
+            None => {
+                let assumption = accepted.assumption.as_ref().filter(|it| (it.applies_to)(text));
+                let value = self.resolve_bare(flag, accepted, text, assumption.is_some()).await?;
+                self.assumed.extend(assumption.map(|it| Assumed::new(it, text, &value)));
+                Ok(value)
+            }
         }
     }
 
-    async fn resolve_bare(&mut self, flag: &str, accepted: &Accepted, name: &str) -> Result<String, Error> {
+    async fn resolve_bare(
+        &mut self,
+        flag: &str,
+        accepted: &Accepted,
+        name: &str,
+        is_assumed: bool,
+    ) -> Result<String, Error> {
         // A name with its path or parent says all that a list would.
         let is_complete = name.contains('/') && (accepted.guess)(name, Miss::Absent).is_some();
-        let tiers = if accepted.is_looked_up && !is_complete { accepted.tiers } else { &[] };
+        let tiers = if accepted.is_looked_up && !is_complete && !is_assumed { accepted.tiers } else { &[] };
         let mut denial = None;
-        for (index, kinds) in tiers.iter().enumerate() {
+        for kinds in tiers {
             let found = match self.find(kinds, name).await {
                 Ok(found) => found,
                 // Later tiers are not tried, since the name may belong to this one.
@@ -117,10 +131,7 @@ impl<'a> Resolver<'a> {
                 }
                 Err(error) => return Err(error),
             };
-            if let Some(Found { kind, value }) = only(flag, name, found)? {
-                if index > 0 && accepted.notes_later_tiers {
-                    self.notes.push(format!("`{name}` is the {} `{value}`", kind.noun));
-                }
+            if let Some(Found { value, .. }) = only(flag, name, found)? {
                 return Ok(value);
             }
         }

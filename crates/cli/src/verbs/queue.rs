@@ -7,15 +7,18 @@
 
 use clap::{ArgGroup, Args};
 
+use bascule_api::fields::Fields;
+use bascule_api::time::millis;
 use bascule_api::v1::ListDeadLetterSourceQueuesRequest;
 use bascule_api::v1::{
-    CreateQueueRequest, DeleteQueueRequest, DescribeQueueRequest, ListQueuesRequest, RedriveAllowPolicy, RedrivePolicy,
-    UpdateQueueRequest,
+    CreateQueueRequest, CreateQueueResponse, DeleteQueueRequest, DescribeQueueRequest, ListQueuesRequest,
+    RedriveAllowPolicy, RedrivePolicy, UpdateQueueRequest,
 };
 use bascule_cli_io::client::all_pages;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::queue;
+use bascule_model::time::Millis;
 
 use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::{commands, report};
@@ -90,7 +93,7 @@ commands! {
         deduplication_scope: deduplication_scope.unwrap_or_default(),
         max_message_bytes: max_message_bytes.unwrap_or_default(), tags: parse_pairs("--tag", &tags)?,
         kms_key_identifier
-    } => report("queue", &name, "created").undo(format!("bascule queue delete {name}"));
+    } => report("queue", &name, "created").undo(format!("bascule queue delete {name}")).may_exist(created_at);
     /// Update a queue's visibility timeout, retention period or size limits
     #[command(group = ArgGroup::new("change").required(true).multiple(true)
         .args(["visibility_timeout", "message_retention", "max_messages", "max_bytes"])
@@ -205,14 +208,14 @@ commands! {
     /// Run a command for each message, and delete the message if the command succeeds
     ///
     /// The command gets the body on stdin, and BASCULE_MESSAGE_ID and BASCULE_RECEIVE_COUNT in its environment. The
-    /// message stays hidden while the command runs. If that fails, the message keeps the exit status and the end of
-    /// stderr as its last error. It comes again after the `--backoff`, or else when its timeout expires. Stderr still
-    /// passes through, but is a pipe for the command.
+    /// message stays hidden while the command runs. If that fails, the message keeps the exit status as its last
+    /// error. It comes again after the `--backoff`, or else when its timeout expires.
     ///
     /// To decide what happens next, the command writes one of these to the file that BASCULE_RESULT_FILE names:
     /// `retry-after DURATION [REASON]`, or `give-up [REASON]`, which moves the message to the dead-letter queue now. An
     /// example is `echo "retry-after 5m the bank is closed" > "$BASCULE_RESULT_FILE"`. If the file has any text, the
-    /// message is not deleted, whatever the exit status. Reporting needs `sqs:ChangeMessageVisibility`.
+    /// message is not deleted, whatever the exit status. The command should also exit with a non-zero status, because
+    /// the variable is empty if neither TMPDIR nor /dev/shm is writable. Reporting needs `sqs:ChangeMessageVisibility`.
     ///
     /// After Ctrl-C or SIGTERM, running commands may finish. The drain timeout or a second signal kills them. The exit
     /// code is then 1, as it is if a message of `--count` was not deleted.
@@ -245,6 +248,10 @@ commands! {
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     bascule_model::size::parse(text)
         .ok_or_else(|| "expected a whole number, optionally followed by KiB, MiB, GiB or TiB".to_owned())
+}
+
+fn created_at(response: &Fields) -> Option<Millis> {
+    response.message::<CreateQueueResponse>().queue?.creation_time.as_ref().and_then(millis)
 }
 
 fn redrive(dead_letter_target_arn: String, max_receive_count: Option<u32>) -> RedrivePolicy {

@@ -1,4 +1,4 @@
-//! `bascule target`: put, list, remove, rules, and the commands of `controls`.
+//! `bascule target`: put, update, list, remove, rules, and the commands of `controls`.
 //!
 //! In: a target as flags, or targets as a file with EventBridge's names.
 //! Out: targets, the rules that use a target, and the result of each entry.
@@ -8,37 +8,50 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use bascule_api::error::Error as Failure;
 use bascule_api::v1::{
-    CallSettings, DeadLetterConfig, HttpParameters, InputTransformer, KinesisParameters, ListRuleNamesByTargetRequest,
-    ListTargetsByRuleRequest, PutTargetsRequest, RemoveTargetsRequest, RetryPolicy, SqsParameters, Target,
+    ListRuleNamesByTargetRequest, ListTargetsByRuleRequest, PutTargetsRequest, PutTargetsResponse,
+    RemoveTargetsRequest, Secret, Target,
 };
-use bascule_cli_io::client::{ApiClient, all_pages};
+use bascule_cli_io::client::{ApiClient, Pending, all_pages};
 use bascule_cli_io::error::Error;
 use bascule_cli_io::inputs::Inputs;
 use bascule_cli_io::limits::PAGE_MAX_COUNT;
 use bascule_cli_io::output::{OutputBlock, target};
 
 use crate::verbs::names::{Resolver, accepted};
-use crate::verbs::pairs::parse_pairs;
 use crate::verbs::resource::commands;
 use crate::verbs::target::prerequisites::Webhook;
+use crate::verbs::target::settings::Settings;
 use crate::verbs::{CliContext, CliOutcome, ReadArgs, WriteArgs};
 
 mod controls;
 mod prerequisites;
+mod settings;
+mod update;
 
 commands! {
     ctx;
     /// Add a target to a rule, or several with `--file`; replaces existing targets with the same id
-    Put(it: Box<Put>) => put(*it, ctx).await;
+    ///
+    /// An omitted setting gets its default. To keep the other settings of a target, use `target update`.
+    Put(it: Box<Put>) => on_bus(it.bus.clone(), Box::pin(put(*it, ctx))).await;
+    /// Change some settings of a target; omitted settings stay unchanged, also its URL and signing secret
+    ///
+    /// A header or query parameter is added, or replaces the one with its name. Any form of input replaces the earlier
+    /// one. An empty `--role-arn` or `--dead-letter-arn` removes that setting; to remove others, use `target put`.
+    ///
+    /// The command reads the target and puts it again, so it needs `events:ListTargetsByRule` too, and overwrites a
+    /// change that someone makes in between.
+    Update(it: Box<update::Update>) => on_bus(it.bus.clone(), Box::pin(update::run(*it, ctx))).await;
     /// List the targets of a rule
-    List(it: List) => list(it, ctx).await;
+    List(it: List) => on_bus(it.bus.clone(), Box::pin(list(it, ctx))).await;
     /// Remove targets from a rule; their pending deliveries are cancelled
-    Remove(it: Remove) => remove(it, ctx).await;
+    Remove(it: Remove) => on_bus(it.bus.clone(), Box::pin(remove(it, ctx))).await;
     /// List the rules of a bus that use a given target
     Rules(it: Rules) => rules(it, ctx).await;
     #[command(flatten)]
-    Control(verb: controls::Verb) => controls::run(verb, ctx).await;
+    Control(verb: controls::Verb) => on_bus(verb.bus().to_owned(), Box::pin(controls::run(verb, ctx))).await;
 }
 
 /// The target to write.
@@ -53,17 +66,17 @@ pub struct Put {
     /// Target id, unique within the rule; 1 to 64 characters from `.-_A-Za-z0-9`
     #[arg(long, required_unless_present = "file")]
     id: Option<String>,
-    /// The target: a queue, bus, destination or log group. A bare name means a queue if there is one; `KIND/NAME`,
-    /// such as `bus/orders` or `kafka/orders`, is exact
-    #[arg(long, value_name = "TARGET|ARN", required_unless_present_any = ["file", "url"])]
+    /// The target: a queue, bus, destination or log group. A bare name means a queue; write others as `KIND/NAME`,
+    /// such as `bus/orders` or `kafka/orders`. A target needs this or `--url`
+    #[arg(long, value_name = "TARGET|ARN")]
     arn: Option<String>,
     /// Post events to this URL; creates a connection and an API destination for the target
     #[arg(long, conflicts_with_all = ["arn", "file", "validate_only"])]
     url: Option<String>,
     /// Sign the requests to `--url` with the secret (`whsec_…`) in this file, or `-` for stdin
     ///
-    /// The signature follows Standard Webhooks. Give the flag twice to rotate from an old secret to a new one. Each
-    /// time you put a signed target again, give the flag again; it replaces the earlier secrets.
+    /// The signature follows Standard Webhooks. Each time you put a signed target again, give the flag again; it
+    /// replaces the earlier secrets. To rotate a secret, use `target update`.
     #[arg(long, value_name = "FILE", requires = "url", conflicts_with_all = ["arn", "file"])]
     signing_secret_file: Vec<PathBuf>,
     /// Role to assume for deliveries
@@ -75,54 +88,8 @@ pub struct Put {
     /// when the target is removed.
     #[arg(long, conflicts_with_all = ["role_arn", "file", "validate_only"])]
     create_role: bool,
-    /// Maximum number of retries, 0 to 185
-    #[arg(long, value_name = "COUNT")]
-    max_retry_attempts: Option<u32>,
-    /// Stop retrying when the event is this old, 60 to 86,400 seconds
-    #[arg(long, value_name = "SECONDS")]
-    max_event_age_seconds: Option<u32>,
-    /// Queue for events that could not be delivered
-    #[arg(long, value_name = "QUEUE|ARN")]
-    dead_letter_arn: Option<String>,
-    /// Header of the HTTP request, `NAME=VALUE`; may be repeated
-    #[arg(long = "header", value_name = "NAME=VALUE")]
-    headers: Vec<String>,
-    /// Query parameter of the HTTP request, `NAME=VALUE`; may be repeated
-    #[arg(long = "query", value_name = "NAME=VALUE")]
-    queries: Vec<String>,
-    /// Value that replaces a `*` in the path of an API destination or API Gateway method; repeat for each `*`, in order
-    #[arg(long = "path-value", value_name = "VALUE")]
-    path_values: Vec<String>,
-    /// Constant to send instead of the event: JSON, a file, or `-` for stdin
-    #[arg(long, value_name = "JSON")]
-    input: Option<String>,
-    /// Send only this part of the event, such as `$.detail`
-    #[arg(long, value_name = "PATH", conflicts_with = "input")]
-    input_path: Option<String>,
-    /// Template for the payload, with `<variable>` placeholders: text, `@FILE`, or `-` for stdin
-    #[arg(long, value_name = "TEMPLATE", conflicts_with_all = ["input", "input_path"])]
-    input_template: Option<String>,
-    /// Template variable and the event field that fills it, such as `NAME=$.detail.id`; may be repeated
-    #[arg(long = "input-variable", value_name = "NAME=PATH", requires = "input_template")]
-    input_variables: Vec<String>,
-    /// Message group for a queue or a FIFO topic: text, or a path such as `$.detail.customer`
-    #[arg(long, value_name = "GROUP")]
-    message_group_id: Option<String>,
-    /// Path of the partition key for a Kinesis stream, such as `$.detail.customer`
-    #[arg(long, value_name = "PATH", conflicts_with = "message_group_id")]
-    partition_key_path: Option<String>,
-    /// Time for one call to an outside target, 100 to 60,000 milliseconds
-    #[arg(long, value_name = "MS")]
-    call_timeout_ms: Option<u32>,
-    /// Calls to an outside target that each node has open at the same time, 1 to 128
-    #[arg(long, value_name = "COUNT")]
-    max_concurrent_calls: Option<u32>,
-    /// Events per call, for targets that take batches
-    #[arg(long, value_name = "COUNT")]
-    max_batch_size: Option<u32>,
-    /// Deliver the events of each ordering key one at a time, in order; stays on until `--ordered=false`
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
-    ordered: Option<bool>,
+    #[command(flatten)]
+    settings: Settings,
     /// Targets: JSON, a file, or `-` for stdin. Accepts a list of targets, or the output of `target list -o json`.
     /// Target fields: Id, Arn, RoleArn, RetryPolicy, DeadLetterConfig, HttpParameters, Input, InputPath,
     /// InputTransformer, SqsParameters, KinesisParameters, CallSettings, Ordered
@@ -186,55 +153,54 @@ impl Put {
         if let Some(path) = &self.file {
             return bascule_plan::target::read(inputs, path);
         }
-        let retry_policy = match (self.max_retry_attempts, self.max_event_age_seconds) {
-            (None, None) => None,
-            (attempts, age) => Some(RetryPolicy { maximum_retry_attempts: attempts, maximum_event_age_seconds: age }),
-        };
-        let http = HttpParameters {
-            header_parameters: parse_pairs("--header", &self.headers)?,
-            query_string_parameters: parse_pairs("--query", &self.queries)?,
-            path_parameter_values: self.path_values.clone(),
-        };
-        let calls = CallSettings {
-            timeout_ms: self.call_timeout_ms,
-            max_concurrent_calls: self.max_concurrent_calls,
-            max_batch_size: self.max_batch_size,
-        };
-        Ok(vec![Target {
-            id: self.id.clone().unwrap_or_default(),
-            arn: self.arn.clone().unwrap_or_default(),
-            role_arn: self.role_arn.clone(),
-            retry_policy,
-            dead_letter_config: self.dead_letter_arn.clone().map(|arn| DeadLetterConfig { arn }),
-            http_parameters: Some(http).filter(|http| *http != HttpParameters::default()),
-            input: self.input.as_ref().map(|value| inputs.document("--input", value)).transpose()?,
-            input_path: self.input_path.clone(),
-            input_transformer: self.transformer(inputs)?,
-            sqs_parameters: self.message_group_id.clone().map(|message_group_id| SqsParameters { message_group_id }),
-            kinesis_parameters: self
-                .partition_key_path
-                .clone()
-                .map(|partition_key_path| KinesisParameters { partition_key_path }),
-            ordered: self.ordered,
-            call_settings: Some(calls).filter(|calls| *calls != CallSettings::default()),
-            ..Target::default()
-        }])
+        if self.arn.is_none() && self.url.is_none() {
+            return Err(Error::Name {
+                flag: "--arn".to_owned(),
+                problem: "a target needs `--arn` or `--url`".to_owned(),
+                hint: "give one of them, or change some settings of an existing target with `bascule target update`"
+                    .to_owned(),
+            });
+        }
+        let (id, arn) = (self.id.clone().unwrap_or_default(), self.arn.clone().unwrap_or_default());
+        Ok(vec![Target { id, arn, role_arn: self.role_arn.clone(), ..self.settings.target(inputs)? }])
     }
 }
 
-impl Put {
-    fn transformer(&self, inputs: &mut Inputs) -> Result<Option<InputTransformer>, Error> {
-        let Some(template) = &self.input_template else { return Ok(None) };
-        Ok(Some(InputTransformer {
-            input_paths_map: parse_pairs("--input-variable", &self.input_variables)?,
-            input_template: inputs.free_text("--input-template", template)?,
-        }))
+fn read_secrets(files: &[PathBuf], inputs: &mut Inputs) -> Result<Vec<Secret>, Error> {
+    files.iter().map(|file| inputs.credential("--signing-secret-file", file)).collect()
+}
+
+/// The cluster does not say on which bus it has looked for a rule, and a forgotten `--bus` is the usual cause.
+async fn on_bus(bus: String, command: Pending<'_, CliOutcome>) -> Result<CliOutcome, Error> {
+    let mut ended = command.await;
+    if let Err(Error::Call(failed)) = &mut ended
+        && let Failure::Refused(refusal) = &mut failed.source
+        && refusal.message.starts_with("rule `")
+        && refusal.message.ends_with("` does not exist")
+    {
+        refusal.message = format!("{} on bus `{bus}`", refusal.message);
     }
+    ended
+}
+
+/// Reads a target as it was put, without the defaults of its retry policy.
+async fn stored(client: &ApiClient, rule: &str, bus: &str, id: &str) -> Result<Option<Target>, Error> {
+    let request = ListTargetsByRuleRequest {
+        rule: rule.to_owned(),
+        event_bus_name: bus.to_owned(),
+        omit_retry_defaults: true,
+        page_size: PAGE_MAX_COUNT,
+        ..Default::default()
+    };
+    let all = all_pages(|page_token| {
+        let page = client.read(ListTargetsByRuleRequest { page_token, ..request.clone() });
+        async move { page.await.map(|page| (page.targets, page.next_page_token)) }
+    });
+    Ok(all.await?.into_iter().find(|target| target.id == id))
 }
 
 /// A file may have names wherever the flags may.
-async fn resolve_names(targets: &mut [Target], client: &ApiClient) -> Result<(), Error> {
-    let mut resolver = Resolver::new(client);
+async fn resolve_names(targets: &mut [Target], resolver: &mut Resolver<'_>) -> Result<(), Error> {
     for target in targets {
         target.arn = resolver.resolve("Arn", &accepted::TARGET, &target.arn).await?;
         target.role_arn = resolver.resolve("RoleArn", &accepted::ROLE, &target.role_arn).await?;
@@ -247,12 +213,12 @@ async fn resolve_names(targets: &mut [Target], client: &ApiClient) -> Result<(),
 
 async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let mut targets = put.targets(&mut ctx.inputs)?;
-    let secrets = put.signing_secret_file.iter().map(|file| ctx.inputs.credential("--signing-secret-file", file));
-    let secrets = secrets.collect::<Result<Vec<_>, _>>()?;
+    let secrets = read_secrets(&put.signing_secret_file, &mut ctx.inputs)?;
     let ids: Vec<String> = targets.iter().map(|target| target.id.clone()).collect();
     let client = ctx.connector.connect().await?;
+    let mut resolver = Resolver::new(&client);
     if put.file.is_some() {
-        Box::pin(resolve_names(&mut targets, &client)).await?;
+        Box::pin(resolve_names(&mut targets, &mut resolver)).await?;
     }
     let request = PutTargetsRequest {
         rule: put.rule,
@@ -261,14 +227,21 @@ async fn put(put: Put, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         request_id: client.request_id(put.writing.request_id.as_ref())?,
         validate_only: put.writing.validate_only,
     };
-    let (response, created) = match (put.url.map(|url| Webhook { url, secrets }), put.create_role) {
+    let webhook = put.url.map(|url| Webhook { url: Some(url), secrets, is_update: false });
+    let (response, created) = match (webhook, put.create_role) {
         (None, false) => (client.write(request).await?, Vec::new()),
         (webhook, creates_role) => Box::pin(prerequisites::put(&client, request, webhook, creates_role)).await?,
     };
-    let mut view =
-        target::outcome(&ids, &response.failed_entries, &done(&put.writing, "written"), response.control_index);
-    created.into_iter().for_each(|line| view.add(OutputBlock::Line(line)));
-    Ok(CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings))
+    let mut outcome = written(&ids, &done(&put.writing, "written"), &response, created);
+    let corrections = Box::pin(resolver.corrections(Ok(&outcome))).await;
+    corrections.into_iter().for_each(|it| outcome.view.add(OutputBlock::Line(it.hint)));
+    Ok(outcome)
+}
+
+fn written(ids: &[String], done: &str, response: &PutTargetsResponse, lines: Vec<String>) -> CliOutcome {
+    let mut view = target::outcome(ids, &response.failed_entries, done, response.control_index);
+    lines.into_iter().for_each(|line| view.add(OutputBlock::Line(line)));
+    CliOutcome::of_entries(view, response.failed_entries.len()).with_warnings(&response.warnings)
 }
 
 async fn remove(remove: Remove, ctx: &mut CliContext) -> Result<CliOutcome, Error> {

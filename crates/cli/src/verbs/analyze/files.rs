@@ -38,7 +38,7 @@ pub struct PolicyFile {
     #[arg(long, value_name = "ID", value_parser = |text: &str| OrganizationId::parse(text).map_err(|why| why.to_string()))]
     organization: Option<OrganizationId>,
     /// Ignore requests before this date or time, to find expired statements
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     since: Option<Millis>,
     #[command(flatten)]
     report: ReportArgs,

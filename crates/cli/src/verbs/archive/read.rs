@@ -23,11 +23,11 @@ use crate::verbs::{CliContext, CliOutcome};
 pub struct ReadEvents {
     /// Name or ARN
     name: String,
-    /// Only events whose time is this or later: an RFC 3339 time, or a date in UTC
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only events whose time is this or later: an RFC 3339 time, a date in UTC, `now`, or a duration ago such as `2h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only events whose time is before this
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     /// Only events that match this pattern: JSON, a file, or `-` for stdin
     #[arg(long, value_name = "JSON")]

@@ -22,11 +22,11 @@ const PAGE_MAX_RECORDS: u64 = 1_000;
 /// Which records to search for.
 #[derive(Debug, Args)]
 pub struct SearchArgs {
-    /// Only calls at this time or later: an RFC 3339 time, or a date in UTC
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only calls at this time or later: an RFC 3339 time, a date in UTC, `now`, or a duration ago such as `2h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only calls before this time
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     #[command(flatten)]
     filter: FilterArgs,

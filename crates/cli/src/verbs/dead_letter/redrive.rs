@@ -12,7 +12,7 @@ use bascule_cli_io::error::{Error, Intent};
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, OutputBlock};
 
-use super::{Selection, owner, stopped};
+use super::{Selection, owner, place, stopped};
 use crate::verbs::{CliContext, CliOutcome};
 
 /// Arguments of `dead-letter redrive`.
@@ -38,6 +38,8 @@ pub struct RedriveArgs {
 struct Redrive {
     request: RedriveDeadLettersRequest,
     intent: Intent,
+    /// Where the dead letters are looked for.
+    place: String,
     /// `None` until the bus has answered.
     bus: Option<RedriveDeadLettersResponse>,
     /// `None` until a queue has answered.
@@ -60,7 +62,9 @@ pub(super) async fn run(args: RedriveArgs, ctx: &mut CliContext) -> Result<CliOu
         skip_validation,
     };
     let intent = if validate_only { Intent::Read } else { Intent::Write };
-    let mut redrive = Redrive { request, intent, bus: None, queues: None };
+    let on_bus = || place(&which.bus, which.schedule_group.as_deref());
+    let place = queue.as_ref().map_or_else(on_bus, |queue| format!("in queue `{queue}`"));
+    let mut redrive = Redrive { request, intent, place, bus: None, queues: None };
     let result = match queue {
         Some(queue) => redrive.of_queue(&client, queue).await,
         None => redrive.of_bus(&client).await,
@@ -169,6 +173,9 @@ impl Redrive {
             output.add(OutputBlock::Line(format!("{count} kept: {why}")));
         }
         let kept: usize = kept.iter().map(|(count, _)| *count as usize).sum();
+        if total.redriven_count == 0 && kept == 0 && is_complete {
+            output.add(OutputBlock::Line(format!("no dead letters found {}", self.place)));
+        }
         let not_found = self.request.event_ids.len().saturating_sub(total.redriven_count as usize + kept);
         if not_found > 0 && is_complete {
             output.add(OutputBlock::Line(format!(

@@ -17,6 +17,25 @@ pub enum Miss {
     Denied,
 }
 
+/// Bare names that release 0.4.0 took. They mean their guess, and are looked up only if the cluster does not know that.
+/// A lookup before the call could be denied, and repeated denials raise a finding.
+#[derive(Debug)]
+pub(super) struct Assumption {
+    pub applies_to: fn(&str) -> bool,
+    /// What the cluster calls the guess when it says that it does not exist.
+    pub noun: &'static str,
+    /// What else the name may be.
+    pub otherwise: &'static [&'static Kind],
+    /// Whether that may take the place of the guess. If not, the user is only told how to write it.
+    pub may_replace: bool,
+}
+
+impl Assumption {
+    const fn new(noun: &'static str, otherwise: &'static [&'static Kind]) -> Self {
+        Self { applies_to: |name| !name.contains('/'), noun, otherwise, may_replace: true }
+    }
+}
+
 /// The names that an argument takes.
 #[derive(Debug)]
 pub struct Accepted {
@@ -29,8 +48,7 @@ pub struct Accepted {
     prefixed: &'static [&'static Kind],
     /// Whether a bare name is looked up. If not, it is guessed, which needs no permission.
     pub(super) is_looked_up: bool,
-    /// Whether to tell the user that a bare name was found after the first tier.
-    pub(super) notes_later_tiers: bool,
+    pub(super) assumption: Option<Assumption>,
     /// What a bare name means if no list has shown it: `KIND/NAME`, or the value itself.
     pub(super) guess: fn(&str, Miss) -> Option<String>,
     /// Whether the cluster takes this text as it is, although it is no ARN.
@@ -45,7 +63,7 @@ impl Accepted {
             tiers,
             prefixed: &[],
             is_looked_up: true,
-            notes_later_tiers: false,
+            assumption: None,
             guess: |_, _| None,
             is_id: |_| false,
         }
@@ -110,10 +128,13 @@ static QUEUES: Accepted = Accepted {
     ..Accepted::new("all|none|QUEUE|ARN", "queue", &[&[&kinds::QUEUE]]).always(queue)
 };
 
-/// Where events go. Queues come first and are the guess, because earlier releases took every bare name as a queue.
+/// Where events go. A bare name is a queue, which may be created later. Only the name of a log group can have a slash.
 pub static TARGET: Accepted = Accepted {
     prefixed: &SERVICE_DESTINATIONS,
-    notes_later_tiers: true,
+    assumption: Some(Assumption {
+        may_replace: false,
+        ..Assumption::new("queue", &[&kinds::BUS, &kinds::DESTINATION, &kinds::LOG_GROUP])
+    }),
     guess: queue,
     ..Accepted::new("TARGET|ARN", "target", &[&[&kinds::QUEUE], &[&kinds::BUS, &kinds::DESTINATION, &kinds::LOG_GROUP]])
 };
@@ -142,14 +163,18 @@ static REPLAY_SOURCE: Accepted = Accepted::new("ARCHIVE|BUS|ARN", "archive or bu
 static KEY: Accepted = Accepted {
     guess: |name, _| Some(name.to_owned()),
     is_id: |text| text.starts_with("alias/"),
+    assumption: Some(Assumption::new("key", &[&kinds::KEY_ALIAS])),
     ..Accepted::new("KEY|ALIAS|ARN", "key", &[&[&kinds::KEY_BY_NAME], &[&kinds::KEY_ALIAS]])
 };
 static KEY_USER: Accepted =
     Accepted::new("BUS|ARCHIVE|QUEUE|ARN", "bus, archive or queue", &[&[&kinds::BUS, &kinds::ARCHIVE, &kinds::QUEUE]]);
 
-/// A role. It is looked up because its ARN has its path.
-pub static ROLE: Accepted =
-    Accepted { guess: |name, _| Some(format!("role/{name}")), ..Accepted::new("ROLE|ARN", "role", &[&[&kinds::ROLE]]) };
+/// A role. Its ARN has its path, which only a lookup can tell.
+pub static ROLE: Accepted = Accepted {
+    guess: |name, _| Some(format!("role/{name}")),
+    assumption: Some(Assumption::new("role", &[&kinds::ROLE])),
+    ..Accepted::new("ROLE|ARN", "role", &[&[&kinds::ROLE]])
+};
 static PRINCIPAL: Accepted = Accepted::new("USER|ROLE|ARN", "user or role", &[&[&kinds::USER, &kinds::ROLE]]);
 
 /// Built-in policies come first, so that nobody can put other rights behind their names.
@@ -158,6 +183,10 @@ static POLICY: Accepted = Accepted {
         true if PolicyName::parse(name).is_ok() => Some(format!("arn:aws:iam::aws:policy/{name}")),
         _ => (miss == Miss::Denied).then(|| format!("policy/{name}")),
     },
+    assumption: Some(Assumption {
+        applies_to: |name| name.starts_with("Bascule") && PolicyName::parse(name).is_ok(),
+        ..Assumption::new("policy", &[&kinds::POLICY])
+    }),
     ..Accepted::new("POLICY|ARN", "policy", &[&[&kinds::BUILT_IN_POLICY], &[&kinds::POLICY]])
 };
 static CONTROL_POLICY: Accepted = Accepted::new("CONTROL_POLICY|ARN", "control policy", &[&[&kinds::SCP, &kinds::RCP]]);

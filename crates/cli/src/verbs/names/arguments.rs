@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ffi::OsString;
+use std::path::Path;
 
 use clap::{Arg, ArgMatches, Command, CommandFactory, FromArgMatches};
 
 use bascule_cli_io::client::ClientConnector;
 use bascule_cli_io::error::Error;
-use bascule_cli_io::output::escape_controls;
+use bascule_cli_io::inputs;
+use bascule_cli_io::output::{OutputBlock, escape_controls};
 
 use super::accepted::{self, Accepted};
+use super::assumed::Correction;
 use super::{Resolver, rule_arn};
 use crate::args::CliArgs;
 use crate::verbs::streaming::write_flushed;
-use crate::verbs::{CliContext, Noun};
+use crate::verbs::{CliContext, CliOutcome, Noun, run};
 
 /// Returns the names that an argument takes, if its value name says that it takes any.
 pub fn accepted_by(argument: &Arg) -> Option<&'static Accepted> {
@@ -75,30 +78,62 @@ impl Names {
         found
     }
 
-    /// Returns the command with ARNs and ids in place of its names. It calls the cluster only if there is a name.
+    /// Runs the command with ARNs and ids in place of its names, and once more if a name proves to mean something else.
     ///
     /// # Errors
-    /// Fails like [`Resolver::resolve`], or if the cluster cannot be reached.
-    pub async fn resolve(self, noun: Noun, ctx: &mut CliContext) -> Result<Noun, Error> {
+    /// Fails like [`Resolver::resolve`] or [`run`], or if the cluster cannot be reached.
+    pub async fn run(self, noun: Noun, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
         if self.names.is_empty() {
-            return Ok(noun);
+            return run(noun, ctx).await;
         }
-        let client = ctx.connector.connect().await?;
+        let source = ctx.connector.source().clone();
+        let client = ctx.connector.connect().await.map_err(|error| source.annotate_error(error))?;
         let (mut resolver, mut values) = (Resolver::new(&client), Values::new());
-        for Name { argument_id, flag, accepted, written, text } in self.names {
-            let value = resolver.resolve(&flag, accepted, &text).await?;
-            values.entry(argument_id).or_default().insert(written, value);
-        }
-        if ctx.format.is_human_readable() {
-            let lines: String = resolver.notes.iter().map(|it| format!("note: {}\n", escape_controls(it))).collect();
-            // A note that cannot be written is no reason to stop.
-            let _ = write_flushed(&mut ctx.stderr, lines.as_bytes()).await;
+        for Name { argument_id, flag, accepted, written, text } in &self.names {
+            let value = resolver.resolve(flag, accepted, text).await.map_err(|error| source.annotate_error(error))?;
+            values.entry(argument_id.clone()).or_default().insert(written.clone(), value);
         }
         // A second connection would read the token again, which a pipe does not allow, and assume a role again.
-        ctx.connector = ClientConnector::Connected(client, ctx.connector.source().clone());
-        let matches = with_values(CliArgs::command(), &self.path, &values).try_get_matches_from(self.words);
+        ctx.connector = ClientConnector::Connected(client.clone(), source);
+        let mut ended = run(self.parse(&values)?, ctx).await;
+        let mut corrections = resolver.corrections(ended.as_ref()).await;
+        if corrections.iter().any(|it| it.replacement.is_some()) && self.may_repeat(ended.is_ok()) {
+            let replacements: BTreeMap<_, _> = corrections.iter().filter_map(|it| it.replacement.clone()).collect();
+            for value in values.values_mut().flat_map(BTreeMap::values_mut) {
+                if let Some(replacement) = replacements.get(value.as_str()) {
+                    value.clone_from(replacement);
+                }
+            }
+            corrections.retain(|it| it.replacement.is_none());
+            ended = run(self.parse(&values)?, ctx).await;
+        }
+        for Correction { hint, .. } in corrections {
+            match &mut ended {
+                Ok(outcome) => outcome.view.add(OutputBlock::Line(hint)),
+                Err(_) if ctx.format.is_human_readable() => {
+                    // A hint that cannot be written must not hide the error.
+                    let _ = write_flushed(&mut ctx.stderr, format!("{}\n", escape_controls(&hint)).as_bytes()).await;
+                }
+                Err(_) => {}
+            }
+        }
+        ended
+    }
+
+    fn parse(&self, values: &Values) -> Result<Noun, Error> {
+        let matches = with_values(CliArgs::command(), &self.path, values).try_get_matches_from(&self.words);
         let parsed = matches.and_then(|matches| Noun::from_arg_matches(&matches));
         parsed.map_err(|error| Error::Argument { flag: "NAME", problem: error.to_string() })
+    }
+
+    /// Whether a second run reads the same input, and takes the place of what the first one has written.
+    fn may_repeat(&self, has_written: bool) -> bool {
+        let words = || self.words.iter().filter_map(|word| word.to_str()).flat_map(|word| word.splitn(2, '='));
+        let reads_stream = words().map(Path::new).any(|it| inputs::is_stream(it) && !it.is_dir());
+        // A request id is used up, and what `--url` has created or dropped would not be reported again.
+        let overwrites = self.path.last().is_some_and(|verb| verb == "put" || verb == "update")
+            && !words().any(|word| word == "--request-id" || word == "--url");
+        !reads_stream && (overwrites || !has_written)
     }
 }
 

@@ -132,6 +132,11 @@ async fn names_whose_arn_is_certain_need_no_list() {
         (format!("{put} kafka/k"), "arn:aws:bascule:us-east-1:000000000001:target/kafka/k".to_owned()),
         (format!("{put} arn:q --dead-letter-arn failed"), "arn:aws:sqs:us-east-1:000000000001:failed".to_owned()),
         (format!("{put} arn:q --role-arn team/send"), "arn:aws:iam::000000000001:role/team/send".to_owned()),
+        // Release 0.4.0 took these without a lookup.
+        (format!("{put} one"), "arn:aws:sqs:us-east-1:000000000001:one".to_owned()),
+        (format!("{put} arn:q --role-arn one"), "arn:aws:iam::000000000001:role/one".to_owned()),
+        ("queue create q --kms-key-identifier one".to_owned(), r#"kms_key_identifier: "one""#.to_owned()),
+        ("user attach u BasculePublisher".to_owned(), "arn:aws:iam::aws:policy/BasculePublisher".to_owned()),
         ("dead-letter list --rule-arn paid".to_owned(), format!("{events}:rule/paid")),
         ("dead-letter list --rule-arn paid --bus shop".to_owned(), format!("{events}:rule/shop/paid")),
         ("dead-letter list --rule-arn default/paid --bus shop".to_owned(), format!("{events}:rule/paid")),

@@ -39,6 +39,12 @@ mod result_file;
 const LEFT_OPEN_MAX_COUNT: usize = 100;
 /// How many warnings wait for a blocked stderr. Further ones are dropped.
 const WARNINGS_MAX_COUNT: usize = 1_000;
+/// A container with a read-only file system can usually still write here.
+const MEMORY_FOLDER: &str = "/dev/shm";
+/// With `--report-stderr`: a command's stdin, its stderr, and a copy of this process's stderr.
+const FILES_PER_COMMAND_COUNT: u32 = 3;
+/// For connections, the runtime, and starting a command.
+const SPARE_FILES_COUNT: u32 = 64;
 
 /// The options of `queue consume`.
 #[derive(Debug, Args)]
@@ -71,6 +77,13 @@ pub struct Consume {
     /// The longest delay of `--backoff`, at most 12h [default: 15m]
     #[arg(long, value_name = "DURATION", requires = "backoff", value_parser = retry_delay)]
     max_backoff: Option<u32>,
+    /// Add the end of a failed command's stderr to the message's last error
+    ///
+    /// Whoever may receive the message can read that, so the command must not print secrets there. Stderr still passes
+    /// through, but is a pipe for the command. The limit of open files must allow three for each of `--concurrency`,
+    /// and 64 more.
+    #[arg(long)]
+    report_stderr: bool,
     /// The program and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     program: Vec<OsString>,
@@ -118,6 +131,15 @@ async fn work(
         let _ = warnings.try_send(text.to_owned());
         return Ok(Exit::Usage);
     }
+    let needed = consume.concurrency * FILES_PER_COMMAND_COUNT + SPARE_FILES_COUNT;
+    if consume.report_stderr
+        && let Some(limit) = command::open_files_limit().filter(|limit| *limit < needed)
+    {
+        let problem = format!(
+            "it needs {needed} open files, but the limit is {limit}. Run `ulimit -n {needed}`, or lower `--concurrency`"
+        );
+        return Err(Error::Argument { flag: "--report-stderr", problem });
+    }
     let options = ConsumeOptions {
         concurrency: consume.concurrency,
         visibility_timeout: consume.visibility_timeout,
@@ -132,7 +154,7 @@ async fn work(
     };
     let (left_open, mut to_relay) = mpsc::channel(LEFT_OPEN_MAX_COUNT);
     let (cannot_run, lacks_file) = (Cell::new(false), Cell::new(false));
-    let worker = &Worker { program: &consume.program, client, stop, warnings, left_open, cannot_run, lacks_file };
+    let worker = &Worker { consume, client, stop, warnings, left_open, cannot_run, lacks_file };
     let handler = |message| worker.handle(message);
     let pool = client.pool()?;
     let consuming = async {
@@ -165,7 +187,7 @@ async fn work(
 
 /// What the handlers of all messages share.
 struct Worker<'a> {
-    program: &'a [OsString],
+    consume: &'a Consume,
     client: &'a ApiClient,
     stop: &'a Notify,
     warnings: &'a mpsc::Sender<String>,
@@ -179,7 +201,8 @@ struct Worker<'a> {
 impl Worker<'_> {
     async fn handle(&self, message: QueueMessage) -> Result<(), Failure> {
         let file = self.result_file();
-        let mut ended = match command::run(self.program, &message, file.as_ref().map(ResultFile::path)).await {
+        let path = file.as_ref().map(ResultFile::path);
+        let mut ended = match command::run(&self.consume.program, &message, path, self.consume.report_stderr).await {
             Ok(ended) => ended,
             // Every further message would fail too, and come closer to the dead-letter queue.
             Err(error) => {
@@ -206,13 +229,14 @@ impl Worker<'_> {
 
     /// Most commands do not need the file, so they still run on a read-only file system.
     fn result_file(&self) -> Option<ResultFile> {
-        let folder = env::temp_dir();
-        let created = ResultFile::create(&folder, &self.client.request_id(None).ok()?);
+        let (folder, id) = (env::temp_dir(), self.client.request_id(None).ok()?);
+        let created = ResultFile::create(&folder, &id)
+            .or_else(|error| ResultFile::create(Path::new(MEMORY_FOLDER), &id).map_err(|_| error));
         if let Err(error) = &created
             && !self.lacks_file.replace(true)
         {
-            let folder = folder.display();
-            self.warn(format!("BASCULE_RESULT_FILE is empty: cannot create a file in `{folder}`: {error}; set TMPDIR"));
+            let folders = format!("`{}` or `{MEMORY_FOLDER}`", folder.display());
+            self.warn(format!("BASCULE_RESULT_FILE is empty: cannot create a file in {folders}: {error}; set TMPDIR"));
         }
         created.ok()
     }

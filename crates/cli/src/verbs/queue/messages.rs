@@ -52,10 +52,15 @@ pub async fn purge(purge: Purge, ctx: &mut CliContext) -> Result<CliOutcome, Err
         (record, at_least) = (record.flag("CountIsLowerBound", true), "at least ");
     }
     let text = match purge.validate_only {
-        true => format!("queue `{}` would be purged of {at_least}{count} messages", purge.name),
-        false => format!("queue `{}` purged of {count} messages", purge.name),
+        true => format!("queue `{}` would be purged of {at_least}{}", purge.name, counted(count)),
+        false => format!("queue `{}` purged of {}", purge.name, counted(count)),
     };
     Ok(CliOutcome::done(CommandOutput::line(text, record)))
+}
+
+/// A number of messages, with its noun.
+pub(super) fn counted(count: u64) -> String {
+    format!("{count} message{}", if count == 1 { "" } else { "s" })
 }
 
 /// The options of `queue receive`.

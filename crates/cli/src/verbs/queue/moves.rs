@@ -28,7 +28,7 @@ commands! {
         );
         let task = required_field(response.task, "StartMessageMoveTask", "task")?;
         let done =
-            format!("started for {} messages; follow it with `bascule queue move list {name}`", task.total_count);
+            format!("started for {}; follow it with `bascule queue move list {name}`", super::messages::counted(task.total_count));
         let text = change_message(&writing, "move task", &task.task_id, &done);
         Ok(CliOutcome::changed(text, Record::of(&task), response.control_index))
     };

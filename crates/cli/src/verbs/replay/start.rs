@@ -24,11 +24,11 @@ pub struct Start {
     /// Replay dead letters of this bus, each to the target that did not get it
     #[arg(long, value_name = "BUS")]
     dead_letters: Option<String>,
-    /// Only events from this time on: an RFC 3339 time, or a date in UTC
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    /// Only events from this time on: an RFC 3339 time, a date in UTC, `now`, or a duration ago such as `2h`
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     from: Option<Millis>,
     /// Only events before this time
-    #[arg(long, value_name = "TIME", value_parser = time::parse)]
+    #[arg(long, value_name = "TIME", value_parser = time::parse_or_ago)]
     to: Option<Millis>,
     /// Only this event; can be repeated, up to 100 times
     #[arg(long, value_name = "ID")]

@@ -3,9 +3,11 @@
 use bascule_api::fields::Fields;
 use bascule_api::json::ContractMessage;
 use bascule_cli_io::client::operation::Operation;
+use bascule_cli_io::clock;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::output::record::Record;
 use bascule_cli_io::output::{CommandOutput, warning};
+use bascule_model::time::Millis;
 
 use crate::verbs::{CliContext, CliOutcome, WriteArgs, change_message};
 
@@ -103,11 +105,15 @@ pub fn one(message: &impl ContractMessage) -> CommandOutput {
 pub struct Report {
     words: [String; 3],
     undo: Option<String>,
+    created_at: Option<fn(&Fields) -> Option<Millis>>,
 }
+
+/// How far the cluster's clock may be behind this machine's before a new resource is taken for an old one.
+const CLOCK_SKEW_MS: u64 = 5_000;
 
 /// Reports a change, as in "account `1` closed".
 pub fn report(noun: &str, name: &str, done: &str) -> Report {
-    Report { words: [noun, name, done].map(str::to_owned), undo: None }
+    Report { words: [noun, name, done].map(str::to_owned), undo: None, created_at: None }
 }
 
 impl Report {
@@ -115,6 +121,12 @@ impl Report {
     #[must_use]
     pub fn undo(self, command: String) -> Self {
         Self { undo: Some(command), ..self }
+    }
+
+    /// For a creation that also succeeds if the resource exists. `created_at` reads its creation time from the response.
+    #[must_use]
+    pub fn may_exist(self, created_at: fn(&Fields) -> Option<Millis>) -> Self {
+        Self { created_at: Some(created_at), ..self }
     }
 
     /// Makes the change. Its JSON has the warnings, and the resource or text with which the response starts.
@@ -129,6 +141,7 @@ impl Report {
         ctx: &CliContext,
     ) -> Result<CliOutcome, Error> {
         let client = ctx.connector.connect().await?;
+        let started = clock::now();
         let response = operation.write(&client, &request, writing).await?;
         let first = operation.result();
         let json = match response.is_single_message(first.field) {
@@ -136,8 +149,15 @@ impl Report {
             false => Record::new().text(first.name, &response.text(first.field)),
         };
         let ([noun, name, done], (warnings, of_policy)) = (&self.words, warning::in_response(&response));
-        let outcome = CliOutcome::changed(change_message(writing, noun, name, done), json, response.control_index());
+        let older = self.created_at.and_then(|read| read(&response)).filter(|created| *created < started);
+        let text = match older {
+            None => change_message(writing, noun, name, done),
+            Some(created) if created.plus(CLOCK_SKEW_MS) < started => format!("{noun} `{name}` already exists"),
+            // This is true whether it was this call or an earlier one.
+            Some(_) => format!("{noun} `{name}` exists; it was created a moment ago"),
+        };
+        let outcome = CliOutcome::changed(text, json, response.control_index());
         let outcome = outcome.with_warnings(&warnings).with_policy_warnings(of_policy);
-        Ok(CliOutcome { undo: self.undo.filter(|_| !writing.validate_only), ..outcome })
+        Ok(CliOutcome { undo: self.undo.filter(|_| !writing.validate_only && older.is_none()), ..outcome })
     }
 }

@@ -1,7 +1,9 @@
 //! Reads times as programs write them, with a fraction and a zone, and converts them for the Scheduler, which takes
 //! neither in `at(…)`.
 
+use bascule_cli_io::clock;
 use bascule_cli_io::error::Error;
+use bascule_cli_io::inputs::time;
 use bascule_model::schedule::timetable::local_time;
 use bascule_model::time::Millis;
 
@@ -90,6 +92,9 @@ pub fn for_scheduler(expression: &str, zone: &str) -> Result<(String, String), E
 pub fn time_or_none(flag: &'static str, text: &str, zone: &str) -> Result<Millis, Error> {
     if text.is_empty() {
         return Ok(Millis(0));
+    }
+    if text == time::NOW {
+        return Ok(clock::now());
     }
     let local = match read(text) {
         Some(Written::Instant(instant)) => return Ok(Millis::parse(text).unwrap_or(instant)),

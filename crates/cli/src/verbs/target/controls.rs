@@ -36,6 +36,20 @@ pub enum Verb {
     Unblock(Unblock),
 }
 
+impl Verb {
+    pub(super) fn bus(&self) -> &str {
+        match self {
+            Self::Pause(Change { target, .. })
+            | Self::Resume(Change { target, .. })
+            | Self::Test(Test { target, .. })
+            | Self::Resend(Resend { target, .. })
+            | Self::Unblock(Unblock { target, .. })
+            | Self::Health(target)
+            | Self::BlockedKeys(target) => &target.bus,
+        }
+    }
+}
+
 /// One target.
 #[derive(Debug, Args)]
 pub struct Name {

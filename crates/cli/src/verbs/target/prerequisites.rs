@@ -10,20 +10,23 @@ use bascule_api::v1::{
     AuthorizationType, ConnectionAuthorization, CreateApiDestinationRequest, CreateConnectionRequest,
     DeleteApiDestinationRequest, DeleteConnectionRequest, DescribeApiDestinationRequest, DescribeConnectionRequest,
     DescribeRuleRequest, HttpMethod, NoAuthorization, PutTargetsRequest, PutTargetsResponse, Secret, SigningSecrets,
-    UpdateApiDestinationRequest, UpdateConnectionRequest,
+    UpdateApiDestinationRequest, UpdateConnectionRequest, Warning,
 };
 use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
 use bascule_model::arn::Scope;
 use bascule_model::id;
 
+use super::{settings, stored};
 use crate::verbs::role::least::{LeastRole, Purpose};
 use crate::verbs::{names, required_field};
 
 /// The URL of a target, and the secrets with which its requests are signed, if any.
 pub(super) struct Webhook {
-    pub url: String,
+    pub url: Option<String>,
     pub secrets: Vec<Secret>,
+    /// Whether the target must have its destination already, and keeps what is not given.
+    pub is_update: bool,
 }
 
 impl Webhook {
@@ -70,6 +73,20 @@ pub(super) async fn put(
     }
 }
 
+/// Names what the request takes away from the stored target. A caller who may not read that can still replace it.
+async fn dropped_settings(client: &ApiClient, request: &PutTargetsRequest) -> Option<Warning> {
+    let new = request.targets.first()?;
+    let old = stored(client, &request.rule, &request.event_bus_name, &new.id).await.ok()??;
+    let flags = Some(settings::dropped(&old, new)).filter(|flags| !flags.is_empty())?.join("`, `");
+    let warning_message = format!(
+        "target `{}` was replaced, and no longer has `{flags}`. `bascule target update` sets them again, and keeps \
+         what you omit.",
+        new.id
+    );
+    let (warning_code, subject) = ("SETTINGS_DROPPED".to_owned(), new.id.clone());
+    Some(Warning { warning_code, subject, warning_message, ..Default::default() })
+}
+
 /// Returns whether the call has created its resource.
 fn is_new<T>(result: Result<T, Error>) -> Result<bool, Error> {
     match result {
@@ -93,8 +110,22 @@ impl Created {
             if let Some(webhook) = webhook {
                 let hash = u128::from_be_bytes(id::hash("url target", &[rule.arn.as_bytes(), target.id.as_bytes()]));
                 self.name = format!("{:.27}-{:.27}-{:08x}", rule.name, target.id, hash >> 96);
-                self.create_destination(client, &scope, webhook).await?;
-                target.arn = names::arn(&scope, "events", &format!("api-destination/{}", self.name));
+                let arn = names::arn(&scope, "events", &format!("api-destination/{}", self.name));
+                if !webhook.is_update {
+                    self.create_destination(client, &scope, webhook).await?;
+                } else if target.arn == arn {
+                    self.check_connection(client, webhook).await?;
+                    self.check_destination(client, &scope).await?;
+                } else {
+                    return Err(Error::Name {
+                        flag: if webhook.url.is_some() { "--url" } else { "--signing-secret-file" }.to_owned(),
+                        problem: format!("target `{}` was not put with `--url`: it is `{}`", target.id, target.arn),
+                        hint: "use `bascule destination update` or `bascule connection update`, or replace the target \
+                               with `bascule target put --url`"
+                            .to_owned(),
+                    });
+                }
+                target.arn = arn;
             }
             if creates_role {
                 // A rule's dead letters are sent by the service, not by the role.
@@ -103,6 +134,7 @@ impl Created {
                 target.role_arn.clone_from(&self.role.insert(purpose.create(client, &scope).await?).arn);
             }
         }
+        let mut warning = None;
         if let Some(webhook) = webhook.filter(|_| !self.has_destination || !self.has_connection) {
             // No event may reach the old URL through this target, and a refused target must leave that URL in place.
             let trial = PutTargetsRequest { validate_only: true, ..request.clone() };
@@ -110,10 +142,17 @@ impl Created {
             if !trial.failed_entries.is_empty() {
                 return Ok(trial);
             }
+            if !webhook.is_update {
+                warning = dropped_settings(client, &request).await;
+            }
             self.update(client, webhook).await?;
         }
         self.is_complete = true;
-        client.write(request).await
+        let mut response = client.write(request).await?;
+        if response.failed_entries.is_empty() {
+            response.warnings.extend(warning);
+        }
+        Ok(response)
     }
 
     /// Changes what an earlier put has created.
@@ -122,10 +161,10 @@ impl Created {
         if replaces_secrets {
             self.set_secrets(client, webhook, true).await?;
         }
-        if !self.has_destination {
+        if let Some(url) = webhook.url.as_ref().filter(|_| !self.has_destination) {
             let describe = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
             let old_url = client.read(describe).await?.api_destination.map(|it| it.invocation_endpoint);
-            self.set_url(client, &webhook.url).await?;
+            self.set_url(client, url).await?;
             self.old_url = old_url;
         }
         // This comes last because it cannot be undone: nobody can read the earlier secrets.
@@ -155,35 +194,42 @@ impl Created {
             name: self.name.clone(),
             description,
             connection_arn: names::arn(scope, "events", &format!("connection/{}", self.name)),
-            invocation_endpoint: webhook.url.clone(),
+            invocation_endpoint: webhook.url.clone().unwrap_or_default(),
             http_method: HttpMethod::Post.into(),
             request_id: client.request_id(None)?,
             ..Default::default()
         };
-        let connection_arn = destination.connection_arn.clone();
         if !self.has_connection {
-            let request = DescribeConnectionRequest { name: self.name.clone(), ..Default::default() };
-            let login = client.read(request).await?.connection.and_then(|it| it.authorization).unwrap_or_default();
-            let (kind, signs) = (login.authorization_type(), !webhook.secrets.is_empty());
-            if kind == AuthorizationType::SigningSecret && !signs {
-                let problem = format!(
-                    "the target's requests are signed. Give `--signing-secret-file` again, or stop signing them with \
-                     `bascule connection update {} --no-login`",
-                    self.name
-                );
-                return Err(Error::Argument { flag: "--url", problem });
-            }
-            let is_own_login = matches!(kind, AuthorizationType::None | AuthorizationType::SigningSecret);
-            // New secrets would also replace TLS settings that someone has added.
-            self.require(is_own_login && login.invocation_parameters.is_empty() && !(signs && login.tls.is_some()))?;
+            self.check_connection(client, webhook).await?;
         }
         self.has_destination = is_new(client.write(destination).await)?;
         if !self.has_destination {
-            let request = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
-            let existing = client.read(request).await?.api_destination.unwrap_or_default();
-            self.require(existing.connection_arn == connection_arn)?;
+            self.check_destination(client, scope).await?;
         }
         Ok(())
+    }
+
+    async fn check_connection(&self, client: &ApiClient, webhook: &Webhook) -> Result<(), Error> {
+        let request = DescribeConnectionRequest { name: self.name.clone(), ..Default::default() };
+        let login = client.read(request).await?.connection.and_then(|it| it.authorization).unwrap_or_default();
+        let (kind, signs) = (login.authorization_type(), !webhook.secrets.is_empty());
+        if kind == AuthorizationType::SigningSecret && !signs && !webhook.is_update {
+            let problem = format!(
+                "the target's requests are signed. Give `--signing-secret-file` again, keep the secret with `bascule \
+                 target update`, or stop signing them with `bascule connection update {} --no-login`",
+                self.name
+            );
+            return Err(Error::Argument { flag: "--url", problem });
+        }
+        let is_own_login = matches!(kind, AuthorizationType::None | AuthorizationType::SigningSecret);
+        // New secrets would also replace TLS settings that someone has added.
+        self.require(is_own_login && login.invocation_parameters.is_empty() && !(signs && login.tls.is_some()))
+    }
+
+    async fn check_destination(&self, client: &ApiClient, scope: &Scope) -> Result<(), Error> {
+        let request = DescribeApiDestinationRequest { name: self.name.clone(), ..Default::default() };
+        let existing = client.read(request).await?.api_destination.unwrap_or_default();
+        self.require(existing.connection_arn == names::arn(scope, "events", &format!("connection/{}", self.name)))
     }
 
     /// Credentials that someone has added must not go to another URL unnoticed.

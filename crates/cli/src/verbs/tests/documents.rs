@@ -17,7 +17,7 @@ use crate::args::CliArgs;
 const MARK: &str = "marked";
 
 /// Arguments that take any text. A plain path is that text.
-const FREE_TEXT: [&str; 10] = [
+const FREE_TEXT: [&str; 11] = [
     "pipe create --enrichment-input-template",
     "pipe create --input-template",
     "pipe update --enrichment-input-template",
@@ -28,6 +28,7 @@ const FREE_TEXT: [&str; 10] = [
     "schedule create --input",
     "schedule update --input",
     "target put --input-template",
+    "target update --input-template",
 ];
 
 /// Arguments that name files, but not documents: secrets, keys, certificates, and files of this program or of a node.
@@ -64,6 +65,8 @@ const NEEDS: &[(&str, &str)] = &[
     ("schedule create --input", "a --expression e --target-arn arn:a --role-arn arn:r"),
     ("target put --input", "--rule r --id i --arn arn:a"),
     ("target put --input-template", "--rule r --id i --arn arn:a"),
+    ("target update --input", "--rule r --id one"),
+    ("target update --input-template", "--rule r --id one"),
 ];
 
 /// This one first makes a call that the mock lacks. It shares its code with `schedule create`.

@@ -305,7 +305,7 @@ async fn failed_attachment_after_creation_is_reported() {
     let line = "user create u --attach BasculePublisher --attach BasculeAdministrator --attach BasculeConsumer -o json";
     let (out, exit, seen) = run_line(line, "").await;
     let changes = |seen: &[String]| seen.iter().filter(|it| !it.starts_with("List")).count();
-    assert_eq!((exit, changes(&seen)), (3, 3), "what comes after a refusal is not tried: {seen:?}");
+    assert_eq!((exit, seen.len()), (3, 3), "what comes after a refusal is not tried: {seen:?}");
     // The output lists the policies attached so far, and the index of the last change.
     assert!(
         out.contains("\"arn:aws:iam::aws:policy/BasculePublisher\"") && out.contains("\"ControlIndex\": 8"),

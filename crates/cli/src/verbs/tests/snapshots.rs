@@ -33,6 +33,7 @@ const LINES: &[(&str, &str)] = &[
     ("rule disable paid --bus orders", "rule disable"),
     ("rule delete paid", "rule delete busy"),
     ("target put --rule paid --id q --arn arn:q", "target put --rule paid --id q"),
+    ("target update --rule paid --id one --max-retry-attempts 3", "target update --rule paid --id q --ordered"),
     ("target list --rule paid", "target list"),
     ("target remove --rule paid --id q", "target remove --rule paid"),
     ("target rules --arn arn:q", "target rules"),

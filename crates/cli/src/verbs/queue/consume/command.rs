@@ -1,4 +1,4 @@
-//! Runs the command of `queue consume` for one message. Its stderr passes through, and the end of that is kept.
+//! Runs the command of `queue consume` for one message. On request, the end of its stderr is kept.
 
 use std::env;
 use std::ffi::OsString;
@@ -53,6 +53,12 @@ pub(super) fn may_be_executable(program: &Path) -> bool {
         return is_executable(program);
     }
     env::var_os("PATH").is_none_or(|path| env::split_paths(&path).any(|folder| is_executable(&folder.join(program))))
+}
+
+/// How many files this process may have open, if there is a limit. The standard library cannot tell.
+pub(super) fn open_files_limit() -> Option<u32> {
+    let said = Command::new("sh").args(["-c", "ulimit -n"]).output().ok()?;
+    String::from_utf8_lossy(&said.stdout).trim().parse().ok()
 }
 
 /// A command that is killed, with the processes that it started, if it still runs when this is dropped.
@@ -132,7 +138,12 @@ pub(super) async fn relay_rest(stderr: OwnedFd) {
     }
 }
 
-pub(super) async fn run(words: &[OsString], message: &QueueMessage, result_file: Option<&Path>) -> io::Result<Ended> {
+pub(super) async fn run(
+    words: &[OsString],
+    message: &QueueMessage,
+    result_file: Option<&Path>,
+    keeps_stderr: bool,
+) -> io::Result<Ended> {
     let (program, arguments) = words.split_first().ok_or(io::ErrorKind::InvalidInput)?;
     let mut exits = signal(SignalKind::child())?;
     let mut running = Command::new(program)
@@ -144,13 +155,13 @@ pub(super) async fn run(words: &[OsString], message: &QueueMessage, result_file:
         // Without a file, the variable is empty. Writing to it then fails, and so does the command.
         .env(RESULT_VARIABLE, result_file.unwrap_or(Path::new("")))
         .stdin(Stdio::piped())
-        .stderr(Stdio::piped())
+        .stderr(if keeps_stderr { Stdio::piped() } else { Stdio::inherit() })
         // Otherwise Ctrl-C in a terminal would also interrupt the command.
         .process_group(0)
         .spawn()
         .map(Running)?;
     let mut stdin = pipe::Sender::from_owned_fd(running.0.stdin.take().ok_or(io::ErrorKind::BrokenPipe)?.into())?;
-    let mut relay = Relay::new(running.0.stderr.take().ok_or(io::ErrorKind::BrokenPipe)?.into())?;
+    let relay = running.0.stderr.take().map(|stderr| Relay::new(stderr.into())).transpose()?;
     let feed = async move {
         // A command need not read its input.
         let _ = stdin.write_all(message.body.as_bytes()).await;
@@ -158,6 +169,14 @@ pub(super) async fn run(words: &[OsString], message: &QueueMessage, result_file:
         std::future::pending().await
     };
     let wait = async {
+        let Some(mut relay) = relay else {
+            loop {
+                if let Some(status) = running.0.try_wait()? {
+                    return Ok(Ended { status, stderr_end: Vec::new(), open_stderr: None });
+                }
+                exits.recv().await;
+            }
+        };
         let mut is_open = true;
         loop {
             if let Some(status) = running.0.try_wait()? {
