@@ -151,10 +151,7 @@ fn common_usage_mistakes_are_reported() {
             "target put --rule r --id a --arn q --signing-secret-file f",
             "error: the argument '--arn <TARGET|ARN>' cannot be used with '--signing-secret-file <FILE>'",
         ),
-        (
-            "target put --rule r",
-            "error: the following required arguments were not provided: | --id <ID> | --arn <TARGET|ARN>",
-        ),
+        ("target put --rule r", "error: the following required arguments were not provided: | --id <ID>"),
         ("queue delete-message q", "error: the following required arguments were not provided:"),
         (
             "queue delete-message q --receipt-handle a --receipt-handle-file b",
@@ -174,8 +171,8 @@ fn common_usage_mistakes_are_reported() {
         ("event put --file f --bus b", "error: the argument '--file <FILE>' cannot be used with '--bus <BUS>'"),
         ("event put --file f --in-flight 0", "error: invalid value '0' for '--in-flight <COUNT>': 0 is not in 1..=64"),
         (
-            "event put --source s --detail-type t --detail {} --time now",
-            "error: invalid value 'now' for '--time <TIME>': `now` is not an RFC 3339 time",
+            "event put --source s --detail-type t --detail {} --time soon",
+            "error: invalid value 'soon' for '--time <TIME>': expected `now`, a time with an offset",
         ),
         ("version -o xml", "error: invalid value 'xml' for '--output <FORMAT>'"),
         ("context add dev", "error: the following required arguments were not provided: | --file <PATH>"),

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use clap::Args;
 
 use bascule_api::error::Error as Failure;
+use bascule_api::reasons::Reason;
 use bascule_api::v1::{
     ListRuleNamesByTargetRequest, ListTargetsByRuleRequest, PutTargetsRequest, PutTargetsResponse,
     RemoveTargetsRequest, Secret, Target,
@@ -175,8 +176,8 @@ async fn on_bus(bus: String, command: Pending<'_, CliOutcome>) -> Result<CliOutc
     let mut ended = command.await;
     if let Err(Error::Call(failed)) = &mut ended
         && let Failure::Refused(refusal) = &mut failed.source
-        && refusal.message.starts_with("rule `")
-        && refusal.message.ends_with("` does not exist")
+        && refusal.reason == Reason::ResourceNotFound
+        && refusal.resource.as_ref().is_some_and(|it| it.kind == "rule")
     {
         refusal.message = format!("{} on bus `{bus}`", refusal.message);
     }
