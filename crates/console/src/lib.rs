@@ -16,6 +16,7 @@ mod limits;
 mod login;
 mod logouts;
 mod oidc_login;
+mod pace;
 mod pages;
 mod params;
 mod responses;

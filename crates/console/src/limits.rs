@@ -16,7 +16,9 @@ pub(crate) const ACTION_LIMIT_MS: u64 = 20_000;
 pub(crate) const OPEN_FORMS_LIMIT_COUNT: usize = 256;
 /// The shortest time between two updates of a page. `assets/updates.js` waits longer for idle users and slow pages.
 pub(crate) const UPDATE_INTERVAL_SECONDS: u32 = 5;
-/// The same after a call has failed. Such a call gets an audit record each time.
+/// The longest time that a node asks for, however many pages are open.
+pub(crate) const UPDATE_INTERVAL_LIMIT_SECONDS: u32 = 60;
+/// The shortest time after a call has failed. Such a call gets an audit record each time.
 pub(crate) const FAILED_UPDATE_INTERVAL_SECONDS: u32 = 30;
 /// How long the updates of a page are only counted in the audit log, before one gets full records again.
 pub(crate) const REPEATS_LIMIT_MS: u64 = 15 * 60_000;

@@ -21,6 +21,7 @@ use crate::html::layout::{self, FORM_TOKEN, Page};
 use crate::login::Found;
 use crate::logouts::Logouts;
 use crate::oidc_login::{self, OidcClient};
+use crate::pace::Pace;
 use crate::params::{Params, invalid};
 use crate::responses::{self, Response};
 use crate::sessions::{Session, Sessions};
@@ -38,6 +39,7 @@ pub(crate) struct Console {
     pub(crate) tickets: Tickets,
     pub(crate) logouts: Logouts,
     pub(crate) oidc: Option<OidcClient>,
+    pub(crate) pace: Pace,
     pub(crate) region: String,
     pub(crate) clock: Arc<dyn Clock>,
 }
@@ -105,6 +107,7 @@ impl Console {
             tickets: Tickets::new(listener),
             logouts: Logouts::new(listener),
             oidc: oidc.map(|settings| OidcClient::new(settings, links.url(), http, entropy, listener)),
+            pace: Pace::default(),
             links,
             region,
             clock,

@@ -66,8 +66,15 @@ impl<'a> Visit<'a> {
         is_asking_for_update(self.request)
     }
 
-    pub(crate) fn update_interval_seconds(&self) -> u32 {
-        if self.has_failed.load(Ordering::Relaxed) { FAILED_UPDATE_INTERVAL_SECONDS } else { UPDATE_INTERVAL_SECONDS }
+    /// Returns the seconds until the page's next update. Call it once, after the page's calls.
+    pub(crate) fn plan_next_update(&self) -> u32 {
+        let now = self.console.clock.boot();
+        let paced = if self.is_update() {
+            self.console.pace.plan_next(now.since(self.began), now)
+        } else {
+            UPDATE_INTERVAL_SECONDS
+        };
+        if self.has_failed.load(Ordering::Relaxed) { paced.max(FAILED_UPDATE_INTERVAL_SECONDS) } else { paced }
     }
 
     /// Whether this is an update, and no earlier visit of the page was denied a call of this type.

@@ -165,7 +165,7 @@ pub(crate) fn document(visit: &Visit<'_>, status: StatusCode, page: &Page) -> Ht
             @if let Some(result) = result { .notice.good role="status" { (result) } }
             @if page.has_updates {
                 // The script shows the control and writes its texts.
-                #updates hidden data-seconds=(visit.update_interval_seconds()) { span {} button type="button" {} }
+                #updates hidden data-seconds=(visit.plan_next_update()) { span {} button type="button" {} }
                 p #updates-problem .notice.warning role="alert" {}
             }
             #page data-status=(status.as_u16()) data-shown=(shown) {

@@ -47,6 +47,12 @@ fn duration(seconds: u64) -> String {
     }
 }
 
+/// Shortens an ARN. All sessions of a role get the same name.
+fn user_or_role(arn: &str) -> &str {
+    let name = arn.rsplit(':').next().unwrap_or(arn);
+    name.rsplit_once('/').filter(|_| name.starts_with("assumed-role/")).map_or(name, |(role, _)| role)
+}
+
 impl Facts<'_> {
     pub(crate) fn finding(&self) -> Finding {
         let checks = [
@@ -61,15 +67,26 @@ impl Facts<'_> {
             Self::stuck,
             Self::slow,
         ];
-        let fine = || {
-            let other = self
-                .settings
-                .redrive
-                .as_ref()
-                .map(|it| format!(" Any failed messages are in `{}`, which has its own status.", it.to.resource()));
-            (Problem::None, format!("No problem was found.{}", other.unwrap_or_default()), String::new())
-        };
-        checks.into_iter().find_map(|check| check(self)).unwrap_or_else(fine)
+        checks.into_iter().find_map(|check| check(self)).unwrap_or_else(|| self.no_problem())
+    }
+
+    /// Adds what is no fault of the queue, but may explain a missing message.
+    fn no_problem(&self) -> Finding {
+        let mut summary = "No problem was found.".to_owned();
+        if let Some(redrive) = &self.settings.redrive {
+            summary += &format!(" Any failed messages are in `{}`, which has its own status.", redrive.to.resource());
+        }
+        let deleting = self.consumers.iter().filter(|it| it.deleted.since_ms.is_some_and(|ms| ms < RECENT_MS));
+        let mut principals = deleting.map(|it| user_or_role(&it.identity.principal_arn));
+        if let Some(first) = principals.next()
+            && let Some(other) = principals.find(|it| *it != first)
+        {
+            summary += &format!(
+                " `{first}` and `{other}` share this queue, and each message goes to only one consumer. If one of them \
+                 should not read it, stop it, and send the messages that it took again."
+            );
+        }
+        (Problem::None, summary, String::new())
     }
 
     const fn count(&self) -> u64 {
@@ -220,11 +237,13 @@ impl Facts<'_> {
                     ),
                 )
             } else {
+                let longest_ms = self.consumers.iter().map(|it| it.unfinished_ms).max().unwrap_or_default();
+                let receiving = duration((longest_ms / 1_000).max(self.settings.visibility_s.into()));
                 (
-                    "Messages come again and again. None is deleted, and no error is reported.".to_owned(),
+                    format!("Messages come again and again. None is deleted and no error is reported, after {receiving} of receiving."),
                     format!(
-                        "Check that the consumer deletes each message after its work, and look in its log for a crash. \
-                         If jobs take longer than {timeout}, {raise}."
+                        "The consumer must delete each message after its work. Check that it makes that call, and does \
+                         not crash before it. A longer visibility timeout helps only if one job takes over {receiving}."
                     ),
                 )
             };
@@ -294,12 +313,22 @@ mod tests {
         let healthy = Report { is_active: true, received: rate(1.0, 0), deleted: rate(1.0, 0), ..Report::default() };
         let repeating = Report { repeated: rate(0.5, 0), ..healthy.clone() };
         let broken = Report { failed: rate(1.0, 0), deleted: Rate::default(), ..healthy.clone() };
+        let of = |name: &str| {
+            let identity = Identity { principal_arn: format!("arn:aws:iam::1:{name}"), ..Identity::default() };
+            Report { identity, ..healthy.clone() }
+        };
         for (name, consumers, expected) in [
             ("jobs", vec![Report { late_deletions: rate(0.5, 0), ..repeating.clone() }], "Jobs take longer"),
             ("jobs", vec![repeating.clone()], "while others are deleted"),
             ("jobs.fifo", vec![repeating.clone()], "holds back all later messages of its group"),
             ("jobs", vec![Report { deleted: Rate::default(), ..repeating }], "None is deleted"),
-            ("jobs", vec![healthy, broken.clone()], "the other consumers succeed"),
+            ("jobs", vec![of("user/a"), of("user/b")], "`user/a` and `user/b` share this queue"),
+            (
+                "jobs",
+                vec![of("assumed-role/a/1"), of("assumed-role/a/2"), of("user/b")],
+                "`assumed-role/a` and `user/b`",
+            ),
+            ("jobs", vec![healthy.clone(), broken.clone()], "the other consumers succeed"),
             ("jobs", vec![broken], "Handlers report errors"),
         ] {
             let settings = Queue::new(QueueName::parse(name).unwrap());

@@ -114,7 +114,7 @@ async fn dead_letters(visit: &Visit<'_>, queue: Option<&Queue>) -> Option<Html> 
             html! {
                 p.notice.bad {
                     strong { (link) " has " (format::counted(count, "message")) ". " }
-                    "Their errors are on its page."
+                    "Its page shows them, with any errors that consumers reported."
                 }
             }
         }

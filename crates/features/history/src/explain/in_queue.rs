@@ -110,11 +110,10 @@ impl InQueue<'_> {
             }
             Some(StepKind::Failed) => say(EventOutcome::Retrying, Reason::HandlerFailed, format!("{received} {error}")),
             _ if count > 1 => say(EventOutcome::Retrying, Reason::MessageNotDeleted, received),
-            _ => say(
-                EventOutcome::Delivered,
-                Reason::Delivered,
-                format!("Its message in `{queue}` is not deleted yet. {received}"),
-            ),
+            _ => Diagnosis {
+                advice: format!("`bascule queue status {queue}` says whether the queue's consumers are stuck or slow."),
+                ..delivered(format!("Its message in `{queue}` is not deleted yet. {received}"))
+            },
         })
     }
 }

@@ -98,6 +98,10 @@ impl Search<'_> {
             .map(|(_, bus, rule)| missed(bus, rule, Reason::OtherBusMatches, &format!("Its bus is `{}`.", bus.name)));
         let mut all: Vec<MissedRule> =
             if is_elsewhere { others.chain(own).collect() } else { own.chain(others).collect() };
+        // Whoever put the event again for a rule that should not get it would repeat it for those that did.
+        for diagnosis in all.iter_mut().filter_map(|it| it.diagnosis.as_mut()).filter(|_| !is_unmatched) {
+            diagnosis.advice.insert_str(0, "Another rule got the event, so this one may be unrelated. If it is not: ");
+        }
         if is_far && let Some(diagnosis) = all.first_mut().and_then(|it| it.diagnosis.as_mut()) {
             diagnosis.summary.push_str(" This is the closest rule, but it is far from matching and may be unrelated.");
             diagnosis.advice = format!(
