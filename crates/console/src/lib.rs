@@ -11,6 +11,7 @@
 
 mod actions;
 mod addresses;
+mod event_samples;
 mod html;
 mod limits;
 mod login;

@@ -24,6 +24,7 @@ use bascule_model::name::AccountId;
 use bascule_model::shares::Accounts;
 
 use crate::actions::confirmation::OpenForms;
+use crate::event_samples::EventSamples;
 use crate::limits::COOKIE_LIMIT_BYTES;
 use crate::rights::Rights;
 use crate::session_path::SessionPath;
@@ -90,6 +91,7 @@ pub(crate) struct Session {
     pub(crate) path: SessionPath,
     pub(crate) open_forms: Mutex<OpenForms>,
     pub(crate) loads: Mutex<Loads>,
+    pub(crate) event_samples: Mutex<EventSamples>,
     pub(crate) rights: Mutex<Rights>,
     /// The result of the last action, which the next page shows.
     pub(crate) result: Mutex<Option<Html>>,
@@ -143,6 +145,7 @@ impl Sessions {
             path,
             open_forms: Mutex::new(OpenForms::new(&random_token(&*self.entropy)?)),
             loads: Mutex::default(),
+            event_samples: Mutex::default(),
             rights: Mutex::default(),
             result: Mutex::default(),
         });

@@ -71,6 +71,8 @@ pub(super) struct Bus {
     pub(super) other_rules: Fold,
     /// Newest first.
     pub(super) sample: Vec<RecentEvent>,
+    /// Whether an earlier update read the sample, so that it gives only the shares of the senders.
+    pub(super) is_sample_old: bool,
 }
 
 pub(super) async fn read(visit: &Visit<'_>, filter: Filter, window_seconds: u32) -> Survey {
@@ -227,15 +229,8 @@ impl Survey {
     async fn read_details(&mut self, visit: &Visit<'_>) {
         let mut pipes: Vec<Pipe> = std::mem::take(&mut self.pipes).into_iter().map(|(pipe, _)| pipe).collect();
         pipes.retain(|it| self.shows(&it.name, &it.target));
-        let mut samples = Vec::new();
-        for bus in &self.buses {
-            samples.push(visit.call(SearchEventsRequest {
-                event_bus_name: bus.name.clone(),
-                start_time: Some(timestamp(Millis(visit.now.0.saturating_sub(SAMPLE_MS)))),
-                page_size: SAMPLE_EVENTS,
-                ..Default::default()
-            }));
-        }
+        let names: Vec<String> = self.buses.iter().map(|bus| bus.name.clone()).collect();
+        let samples: Vec<_> = names.iter().map(|bus| read_sample(visit, bus)).collect();
         let rules =
             self.buses.iter().flat_map(|bus| bus.rules.iter().map(|(rule, _)| (bus.name.clone(), rule.name.clone())));
         let rules: Vec<_> = rules.collect();
@@ -244,7 +239,8 @@ impl Survey {
             tokio::join!(read_all_targets(visit, &rules), join_all(samples), pipes::statuses(visit, checked));
         let (mut buses, mut targets) = (std::mem::take(&mut self.buses), targets.into_iter());
         for (bus, sample) in buses.iter_mut().zip(samples) {
-            bus.sample = self.or_note(&format!("The senders of `{}`", bus.name), sample).unwrap_or_default().events;
+            (bus.sample, bus.is_sample_old) =
+                self.or_note(&format!("The senders of `{}`", bus.name), sample).unwrap_or_default();
             for ((_, slot), (found, described)) in bus.rules.iter_mut().zip(&mut targets) {
                 let subject = if found.is_some() { "The state of some targets" } else { "The targets of some rules" };
                 self.or_note(subject, described);
@@ -261,6 +257,24 @@ impl Survey {
             self.pipes.push((pipe, status));
         }
     }
+}
+
+/// Returns the newest events of a bus, and whether an earlier update read them. Only a full sample is reused.
+async fn read_sample(visit: &Visit<'_>, bus: &str) -> Result<(Vec<RecentEvent>, bool), Refusal> {
+    let kept = visit.session.event_samples.lock().get(bus, visit.now);
+    if let Some(events) = kept.filter(|_| visit.is_update()) {
+        return Ok((events, true));
+    }
+    let request = SearchEventsRequest {
+        event_bus_name: bus.to_owned(),
+        start_time: Some(timestamp(Millis(visit.now.0.saturating_sub(SAMPLE_MS)))),
+        page_size: SAMPLE_EVENTS,
+        ..Default::default()
+    };
+    let events = visit.call(request).await.map(|it| it.events);
+    let full = events.as_deref().ok().filter(|events| events.len() >= SAMPLE_EVENTS as usize);
+    visit.session.event_samples.lock().set(bus, full, visit.now);
+    Ok((events?, false))
 }
 
 async fn list_queues(visit: &Visit<'_>) -> Result<(Vec<ListedQueue>, String), Refusal> {

@@ -29,7 +29,7 @@ pub(super) fn add(graph: &mut Graph, survey: &Survey, bus: &Bus, to: usize) {
     let mut recent = 0;
     for event in &bus.sample {
         let time = event.received_time.as_ref().and_then(millis);
-        let is_recent = u64::from(time.is_some_and(|time| survey.now.since(time) <= window_ms));
+        let is_recent = u64::from(bus.is_sample_old || time.is_some_and(|time| survey.now.since(time) <= window_ms));
         recent += is_recent;
         if let Some(node) = origin(&bus.name, event) {
             all.entry(node.key.clone()).or_insert((node, 0)).1 += is_recent;
@@ -37,7 +37,11 @@ pub(super) fn add(graph: &mut Graph, survey: &Survey, bus: &Bus, to: usize) {
     }
     // If the window has more events than the sample, each sender gets its share of them.
     let counts = survey.totals.bus(&bus.name);
-    let total = counts.get(PUT).max(counts.get(MATCHED) + counts.get(UNMATCHED)).max(recent);
+    let total = counts.get(PUT).max(counts.get(MATCHED) + counts.get(UNMATCHED)).max(if bus.is_sample_old {
+        0
+    } else {
+        recent
+    });
     let scale = |count: u64| if recent < SAMPLE_EVENTS.into() { count } else { count.saturating_mul(total) / recent };
     let rank =
         |(node, count): &(Node, u64)| Rank { severity: node.trouble().map(|it| it.severity), count: scale(*count) };
