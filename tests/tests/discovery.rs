@@ -149,6 +149,7 @@ async fn a_rule_is_checked_against_the_schemas_that_its_author_may_read() -> Out
         (operator, r#"{"source":["shop"],"detail":{"amount":["5"]}}"#, Some("allows an integer")),
         (operator, r#"{"source":["shop"],"detail":{"amount":[5]}}"#, None),
         (operator, r#"{"source":["billing"],"detail":{"amuont":[5]}}"#, None),
+        (operator, r#"{"detail":{"colour":[5]}}"#, None),
         (&author, misspelt, None),
     ] {
         let request = PutRuleRequest { name: "r".to_owned(), event_pattern: pattern.to_owned(), ..Default::default() };

@@ -48,6 +48,8 @@ pub struct Mismatch {
     pub path: String,
     /// What the candidate has instead.
     pub message: String,
+    /// Whether nothing but the lack of other candidates suggests that the pattern is meant for this one.
+    pub is_guess: bool,
 }
 
 impl fmt::Display for Mismatch {
@@ -108,14 +110,14 @@ impl Search<'_> {
             if let Some((candidate, value)) = near.or(known.first().copied().filter(|_| is_named && left.is_empty())) {
                 let (name, value) = (self.candidates[candidate].name, shorten(value));
                 let message = format!("no schema has a value that matches; schema `{name}` has `{value}`");
-                return Some(Mismatch { candidate, path: path.to_owned(), message });
+                return Some(Mismatch { candidate, path: path.to_owned(), message, is_guess: false });
             }
             is_other |= !is_named;
         }
         let all: Vec<(Mismatch, bool)> =
             left.into_iter().map(|index| self.check(index, fields)).collect::<Option<_>>()?;
         let (closest, is_near) = all.into_iter().min_by_key(|(_, is_near)| !is_near)?;
-        (is_near || is_named || !is_other).then_some(closest)
+        (is_near || is_named || !is_other).then_some(Mismatch { is_guess: !is_near && !is_named, ..closest })
     }
 
     /// Returns the first field that a candidate cannot match, and whether it has that field or one of a similar name.
@@ -134,7 +136,7 @@ impl Search<'_> {
             let keys: Vec<&str> = path.iter().map(|key| std::str::from_utf8(key).ok()).collect::<Option<_>>()?;
             let (problem, is_near) = field::problem(document, *describes, &keys, matchers)?;
             let message = format!("schema `{name}` {problem}");
-            Some((Mismatch { candidate: index, path: shorten(&keys.join(".")), message }, is_near))
+            Some((Mismatch { candidate: index, path: shorten(&keys.join(".")), message, is_guess: false }, is_near))
         })
     }
 }

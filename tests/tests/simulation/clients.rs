@@ -21,7 +21,7 @@ use bascule_model::uid::{GroupId, NodeId};
 use bascule_replication::groups::Groups;
 use bascule_statemachine::codec::control::{ByName, Command, Kind, Queue};
 use bascule_statemachine::codec::shard::{
-    self, Append, DirectTarget, Event, Receive, Settle, Settlement, Stamp, Token,
+    self, Append, DirectTarget, Event, Fail, Receive, Settle, Settlement, Stamp, Token,
 };
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::control::state;
@@ -266,6 +266,12 @@ impl Client {
                 let event = message.message.event_id().unwrap().0;
                 self.history.see(event, MessageObservation::Received(began));
                 if self.rng.per_mille(150) {
+                    // The message must come again, whether its failure is reported or not.
+                    if self.bug.level() >= Feature::HandlerErrors.level() && self.rng.per_mille(500) {
+                        let fail = Fail { receipt: message.receipt, error: "no".to_owned(), ..Fail::default() };
+                        let command = shard::Command { kind: Some(shard::Kind::Fail(fail)) };
+                        reached.ask(reached.groups.shard(group, None, vec![command])).await;
+                    }
                     continue;
                 }
                 let settlement = Settlement {

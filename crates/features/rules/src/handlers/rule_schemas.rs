@@ -73,10 +73,15 @@ fn warning(view: &View, schemas: &[SchemaUse], rule: String, pattern: &str) -> O
         content: &version.content,
     });
     let mismatch = can_match(&candidates.collect::<Vec<_>>(), &Pattern::parse(pattern).ok()?).err()?;
+    let (version, validator) = versions.get(mismatch.candidate)?;
+    // The account's schemas need not cover this bus, so one of them must not make every other rule look wrong.
+    if mismatch.is_guess && validator.schema_arn.is_empty() {
+        return None;
+    }
     Some(Warning {
         warning_code: "NO_SCHEMA_MATCHES".to_owned(),
         subject: rule,
-        resource_arn: versions.get(mismatch.candidate)?.0.arn.clone(),
+        resource_arn: version.arn.clone(),
         warning_message: format!("Check the pattern, which matches no registered schema. {mismatch}"),
     })
 }
