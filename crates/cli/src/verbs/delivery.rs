@@ -13,6 +13,7 @@ use crate::verbs::{CliContext, CliOutcome};
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Count the outcomes for each target of a rule
+    #[command(alias = "status")]
     Describe(Describe),
     /// List what the emulator's targets in AWS would have received
     Recorded(Recorded),

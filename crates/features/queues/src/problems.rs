@@ -23,6 +23,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) waited_s: u64,
     /// The age of the oldest message.
     pub(crate) age_s: u64,
+    /// How long the queue delays each message.
+    pub(crate) delay_s: u64,
     pub(crate) is_full: bool,
     pub(crate) is_dead_letter_queue: bool,
     pub(crate) has_key_problem: bool,
@@ -106,7 +108,24 @@ impl Facts<'_> {
         let (rate, received, deleted) = (self.total(rate), self.total(|it| it.received), self.total(|it| it.deleted));
         let Some(since_ms) = rate.since_ms else { return false };
         let is_frequent = since_ms < RECENT_MS && rate.per_second >= TROUBLED_SHARE * received.per_second;
-        self.count() > 0 && (is_frequent || deleted.since_ms.is_none_or(|deleted_ms| since_ms <= deleted_ms))
+        let is_last = deleted.since_ms.is_none_or(|deleted_ms| since_ms <= deleted_ms);
+        let holds_back = self.has_held_group() && since_ms / 1_000 <= self.age_s;
+        self.count() > 0 && (is_frequent || is_last || holds_back)
+    }
+
+    fn is_fifo(&self) -> bool {
+        self.settings.name.as_str().ends_with(".fifo")
+    }
+
+    /// Whether a FIFO queue has old messages, though consumers take all that are ready.
+    fn has_held_group(&self) -> bool {
+        let is_old = self.age_s >= LATE_S + self.delay_s;
+        self.is_fifo() && self.visible > 0 && is_old && self.waited_s < LATE_S
+    }
+
+    /// Whether a message has lately used up its receives. Without consumers, that concerns only the dead-letter queue.
+    fn has_exhausted(&self, rate: fn(&Report) -> Rate) -> bool {
+        self.has_active_consumer() && self.happened_within(rate, EXHAUSTED_MS)
     }
 
     fn happened_within(&self, rate: fn(&Report) -> Rate, limit_ms: u64) -> bool {
@@ -114,8 +133,7 @@ impl Facts<'_> {
     }
 
     fn what_becomes_of_failures(&self) -> String {
-        let is_fifo = self.settings.name.as_str().ends_with(".fifo");
-        let blocks = if is_fifo { "Such a message holds back all later messages of its group. " } else { "" };
+        let blocks = if self.is_fifo() { "Such a message holds back all later messages of its group. " } else { "" };
         match &self.settings.redrive {
             Some(it) => format!("{blocks}After {} receives, a message moves to `{}`.", it.after, it.to.resource()),
             None => {
@@ -137,8 +155,8 @@ impl Facts<'_> {
         (self.is_dead_letter_queue && self.count() > 0 && !is_drained).then(|| {
             let summary = format!("This dead-letter queue has {} that failed.", messages(self.count()));
             let advice = format!(
-                "Read the errors with `bascule queue peek {name}`, and fix their cause. A message without an error has \
-                 crashed its consumer or timed out. Then send back the messages of \
+                "Read the errors with `bascule queue peek {name}`, and fix their cause. A message without an error \
+                 has crashed its consumer, timed out, or was done but not deleted. Then send back the messages of \
                  consumers with `bascule queue move start {name}`, or those of rules with `bascule dead-letter redrive \
                  --queue {name} --all`."
             );
@@ -171,8 +189,8 @@ impl Facts<'_> {
             };
             let summary = format!("The queue has {}, and no consumer is active. {last}", messages(self.visible));
             let advice = format!(
-                "Start a consumer: messages expire after {}. If one is running, check which queue it reads, and look for \
-                 denied calls with `bascule audit lookup --refused`.",
+                "Start a consumer: messages expire after {}. If one is running, check which queue it reads, and that its \
+                 access key or certificate is still valid. Look for denied calls with `bascule audit lookup --refused`.",
                 duration(self.settings.retention_s.into())
             );
             (Problem::NoConsumer, summary, advice)
@@ -199,7 +217,7 @@ impl Facts<'_> {
     }
 
     fn failing(&self) -> Option<Finding> {
-        let has_moved = self.happened_within(|it| it.last_failures, EXHAUSTED_MS);
+        let has_moved = self.has_exhausted(|it| it.last_failures);
         (has_moved || self.is_common(|it| it.failed)).then(|| {
             let last = duration(self.total(|it| it.failed).since_ms.unwrap_or_default() / 1_000);
             let summary = format!("Handlers report errors, last {last} ago. {}", self.what_becomes_of_failures());
@@ -218,13 +236,25 @@ impl Facts<'_> {
     }
 
     fn not_deleted(&self) -> Option<Finding> {
-        (self.happened_within(|it| it.last_repeats, EXHAUSTED_MS) || self.is_common(|it| it.repeated)).then(|| {
+        (self.has_exhausted(|it| it.last_repeats) || self.is_common(|it| it.repeated)).then(|| {
             let (name, timeout) = (&self.settings.name, duration(self.settings.visibility_s.into()));
             let raise = format!("raise the timeout with `bascule queue update {name} --visibility-timeout SECONDS`");
             let (cause, advice) = if self.happened_within(|it| it.late_deletions, RECENT_MS) {
                 (
                     format!("Jobs take longer than the visibility timeout of {timeout}, so they run more than once."),
                     format!("Let the consumer extend the timeout while it works, or {raise}."),
+                )
+            } else if self.happened_within(|it| it.disconnects, RECENT_MS) {
+                let last = duration(self.total(|it| it.disconnects).since_ms.unwrap_or_default() / 1_000);
+                (
+                    format!(
+                        "A consumer disconnects in the middle of jobs, last {last} ago, so their messages come again. \
+                         Its process probably crashes or is killed."
+                    ),
+                    format!(
+                        "Find out why the process ends: look at its log, its exit status and its memory limit. The \
+                         messages with the most receives may be the cause (`bascule queue peek {name}`)."
+                    ),
                 )
             } else if self.happened_within(|it| it.deleted, RECENT_MS) {
                 (
@@ -300,6 +330,7 @@ mod tests {
             in_flight: 0,
             waited_s: 1,
             age_s: 1,
+            delay_s: 0,
             is_full: false,
             is_dead_letter_queue: false,
             has_key_problem: false,
@@ -319,6 +350,7 @@ mod tests {
         };
         for (name, consumers, expected) in [
             ("jobs", vec![Report { late_deletions: rate(0.5, 0), ..repeating.clone() }], "Jobs take longer"),
+            ("jobs", vec![Report { disconnects: rate(0.1, 5), ..repeating.clone() }], "crashes or is killed"),
             ("jobs", vec![repeating.clone()], "while others are deleted"),
             ("jobs.fifo", vec![repeating.clone()], "holds back all later messages of its group"),
             ("jobs", vec![Report { deleted: Rate::default(), ..repeating }], "None is deleted"),
@@ -338,9 +370,26 @@ mod tests {
     }
 
     #[test]
+    fn a_rare_error_is_a_problem_if_it_holds_back_a_group() {
+        for (name, age_s, waited_s, failed_s, expected) in [
+            ("jobs.fifo", 200, 0, 150, Problem::HandlerFailing),
+            ("jobs.fifo", 200, 0, 201, Problem::None),
+            ("jobs.fifo", 59, 0, 2, Problem::None),
+            ("jobs.fifo", 200, 200, 2, Problem::ConsumersSlow),
+            ("jobs", 200, 0, 2, Problem::None),
+        ] {
+            let settings = Queue::new(QueueName::parse(name).unwrap());
+            let (received, deleted, failed) = (rate(10.0, 0), rate(10.0, 0), rate(0.01, failed_s));
+            let consumers = &[Report { is_active: true, received, deleted, failed, ..Report::default() }];
+            let (problem, ..) = Facts { consumers, age_s, waited_s, ..waiting(&settings) }.finding();
+            assert_eq!(problem, expected, "{name} {age_s} {waited_s} {failed_s}");
+        }
+    }
+
+    #[test]
     fn each_situation_gets_its_problem() {
         type Change = fn(&mut Facts<'_>, &mut Report);
-        let cases: [(&str, Change, Problem); 23] = [
+        let cases: [(&str, Change, Problem); 24] = [
             ("working", |_, _| {}, Problem::None),
             ("a key is disabled", |it, _| it.has_key_problem = true, Problem::KeyUnavailable),
             ("a dead-letter queue that is drained", |it, _| it.is_dead_letter_queue = true, Problem::None),
@@ -368,6 +417,11 @@ mod tests {
                 "a rare crash that made one",
                 |it, by| (it.visible, by.last_repeats) = (0, rate(0.0, 200)),
                 Problem::NotDeleted,
+            ),
+            (
+                "its consumer has left",
+                |it, by| (it.visible, by.last_failures, by.is_active) = (0, rate(0.0, 200), false),
+                Problem::None,
             ),
             ("long ago", |_, by| (by.last_failures, by.last_repeats) = (rate(0.0, 300), rate(0.0, 300)), Problem::None),
             ("a rare repeat", |_, by| by.repeated = rate(0.1, 2), Problem::None),

@@ -38,7 +38,10 @@ fn cells(record: &AuditRecord, format: OutputFormat) -> io::Result<Vec<String>> 
     let cells = [
         text("/eventTime"),
         text("/eventName"),
-        caller.or(text("/userIdentity/origin")).or(text("/userIdentity/userName")),
+        caller
+            .or(text("/userIdentity/origin"))
+            .or(text("/userIdentity/userName"))
+            .or(text("/userIdentity/accessKeyId")),
         arn("/resources/0/ARN"),
         summary.as_deref().or(Some(result)),
         text("/sourceIPAddress"),
@@ -108,6 +111,13 @@ mod tests {
             let record = AuditRecord { cloud_trail_event, ..AuditRecord::default() };
             assert_eq!(cells(&record, OutputFormat::Table).unwrap()[2], shown);
         }
+    }
+
+    #[test]
+    fn an_unknown_caller_is_shown_by_its_access_key() {
+        let cloud_trail_event = serde_json::json!({"userIdentity": {"accessKeyId": "AKIAOLD"}}).to_string();
+        let record = AuditRecord { cloud_trail_event, ..AuditRecord::default() };
+        assert_eq!(cells(&record, OutputFormat::Table).unwrap()[2], "AKIAOLD");
     }
 
     #[test]

@@ -235,7 +235,8 @@ impl Created {
     /// Credentials that someone has added must not go to another URL unnoticed.
     fn require(&self, has_no_login: bool) -> Result<(), Error> {
         let problem = format!(
-            "the destination or connection `{0}` was changed, and may have a login. Use `bascule destination update {0}`",
+            "the destination or connection `{0}` was changed, and may have a login. Use `bascule destination update {0}` \
+             for the URL, or `bascule connection update {0}` for the login",
             self.name
         );
         if has_no_login { Ok(()) } else { Err(Error::Argument { flag: "--url", problem }) }

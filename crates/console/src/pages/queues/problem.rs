@@ -30,8 +30,8 @@ pub(in crate::pages) fn of(status: &QueueStatus) -> Option<(Severity, &'static s
 pub(in crate::pages) fn advice(status: &QueueStatus) -> &str {
     match status.problem() {
         QueueProblem::DeadLetters => {
-            "Fix the cause that their errors show. A message without an error has crashed its consumer or timed out, so \
-             look in the consumer's log. Then send them back, or purge them."
+            "Fix the cause that their errors show. A message without an error has crashed its consumer, timed out, or \
+             was done but not deleted, so look in the consumer's log. Then send them back, or purge them if they are done."
         }
         _ => &status.advice,
     }

@@ -98,7 +98,8 @@ impl InQueue<'_> {
             _ if queue.is_empty() => say(EventOutcome::Cancelled, Reason::QueueDeleted, format!("{received} {error}")),
             Some(StepKind::DeadLettered) => {
                 let error = if error.is_empty() {
-                    "No consumer reported an error: it may have crashed or timed out."
+                    "No consumer reported an error: it has crashed, timed out, or done the work without deleting the \
+                     message. In the last case, sending the message back repeats the work."
                 } else {
                     &error
                 };

@@ -72,14 +72,15 @@ pub(super) struct Activity {
     last_repeats: Counter,
     last_failures: Counter,
     late_deletions: Counter,
+    disconnects: Counter,
     pub(super) may_delete: bool,
     pub(super) right_checked: Option<BootMillis>,
 }
 
 impl Activity {
     pub(super) fn new(now: BootMillis) -> Self {
-        let [received, repeated, deleted, failed, last_repeats, last_failures, late_deletions] =
-            [Counter::default(); 7];
+        let [received, repeated, deleted, failed, last_repeats, last_failures, late_deletions, disconnects] =
+            [Counter::default(); 8];
         let (first_seen, last_seen, right_checked) = (now, now, None);
         Self {
             first_seen,
@@ -94,6 +95,7 @@ impl Activity {
             last_repeats,
             last_failures,
             late_deletions,
+            disconnects,
             may_delete: true,
             right_checked,
         }
@@ -126,7 +128,8 @@ impl Activity {
         (self.waiting, self.last_seen) = (self.waiting.saturating_add(1), now);
     }
 
-    pub(super) const fn stop_waiting(&mut self, is_subscription: bool, now: BootMillis) {
+    pub(super) fn stop_waiting(&mut self, is_subscription: bool, now: BootMillis) {
+        self.disconnects.add((is_subscription && self.unfinished_since.is_some()).into(), now);
         (self.waiting, self.last_seen, self.has_left) = (self.waiting.saturating_sub(1), now, is_subscription);
     }
 
@@ -157,6 +160,7 @@ impl Activity {
             last_repeats: rate(self.last_repeats),
             last_failures: rate(self.last_failures),
             late_deletions: rate(self.late_deletions),
+            disconnects: rate(self.disconnects),
             unfinished_ms: self.unfinished_since.map_or(0, |since| now.since(since)),
             is_delete_denied: !self.may_delete,
         }
@@ -174,6 +178,20 @@ mod tests {
             (1..=busy_s * 100).for_each(|step| activity.add(Call::Deletion, 1, BootMillis(step * 10)));
             let report = activity.report(Identity::default(), BootMillis((busy_s + idle_s) * 1_000));
             assert!((report.deleted.per_second - expected).abs() < 0.5, "{busy_s} {idle_s}: {report:?}");
+        }
+    }
+
+    #[test]
+    fn only_a_subscription_that_ends_with_unfinished_messages_is_a_disconnect() {
+        let receive = Call::Receive { repeats: 0, is_last_repeat: false };
+        for (last, is_subscription, expected) in
+            [(receive, true, true), (receive, false, false), (Call::Deletion, true, false)]
+        {
+            let mut activity = Activity::new(BootMillis(0));
+            activity.add(last, 1, BootMillis(0));
+            activity.stop_waiting(is_subscription, BootMillis(1));
+            let report = activity.report(Identity::default(), BootMillis(2));
+            assert_eq!(report.disconnects.since_ms.is_some(), expected, "{last:?} {is_subscription}");
         }
     }
 

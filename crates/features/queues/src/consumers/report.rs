@@ -106,6 +106,9 @@ pub(crate) struct Report {
     /// The deletions that came after the queue's visibility timeout.
     #[prost(message, required, tag = "13")]
     pub(crate) late_deletions: Rate,
+    /// The subscriptions that ended while it had unfinished messages.
+    #[prost(message, required, tag = "14")]
+    pub(crate) disconnects: Rate,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -144,6 +147,7 @@ pub(crate) fn merge(reports: impl Iterator<Item = Report>) -> Vec<Report> {
             last_repeats: last.last_repeats.plus(other.last_repeats),
             last_failures: last.last_failures.plus(other.last_failures),
             late_deletions: last.late_deletions.plus(other.late_deletions),
+            disconnects: last.disconnects.plus(other.disconnects),
             unfinished_ms: last.unfinished_ms.max(other.unfinished_ms),
             ..last
         };

@@ -119,6 +119,7 @@ impl Survey<'_> {
             in_flight,
             waited_s: self.answers.about(at).map(|it| it.longest_wait_ms / 1_000).max().unwrap_or_default(),
             age_s: counts.oldest_message_age_seconds(),
+            delay_s: queue.delay_s.into(),
             is_full: has_no_room(count, settings.max_messages) || has_no_room(bytes, settings.max_bytes),
             is_dead_letter_queue: sources.is_some(),
             has_key_problem: check_key(self.view, queue.uid).is_err()

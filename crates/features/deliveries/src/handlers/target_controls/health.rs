@@ -181,12 +181,13 @@ fn of_attempts(lane: &LaneStatus) -> Finding {
 /// The leaders know the time of the last failure, but not that of the last dead letter.
 fn of_dead_letters(lane: &LaneStatus) -> Finding {
     let (count, code) = (lane.shown.dead_lettered, &lane.shown.last_error_code);
-    let total = format!("{count} since the target was created");
+    let total = format!("{count} since the target was created, including any that were sent again");
     match (count, lane.has_recent_failure) {
         (0, _) => (Healthy, "none".to_owned()),
         (_, false) => (Healthy, format!("{total}; no recent failure is known")),
         (_, true) => {
-            let advice = "`bascule dead-letter redrive` sends them again";
+            let advice =
+                "`bascule dead-letter list` shows what is left, and `bascule dead-letter redrive` sends them again";
             (Unhealthy, format!("{total}, and an attempt has recently failed with {code}. {advice}"))
         }
     }
