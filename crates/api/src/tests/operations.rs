@@ -226,6 +226,9 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("ReceiveMessage", false),
             ("DeleteMessage", true),
             ("ChangeMessageVisibility", true),
+            ("FailMessage", true),
+            ("PeekMessages", false),
+            ("DescribeQueueStatus", false),
             // Also takes only leases, and receipt handles make its acks idempotent.
             ("Subscribe", false),
         ],
@@ -397,7 +400,7 @@ pub(super) const OPERATIONS: &[(&str, &[(&str, bool)])] = &[
             ("AcknowledgeAuditLoss", true),
         ],
     ),
-    ("bascule.v1.Metrics", &[("ListMetrics", false), ("GetMetricData", false)]),
+    ("bascule.v1.Metrics", &[("ListMetrics", false), ("GetMetricData", false), ("GetMetricTotals", false)]),
     (
         "bascule.admin.v1.Quotas",
         &[

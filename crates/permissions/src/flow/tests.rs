@@ -9,7 +9,7 @@ use super::{effects, marks};
 use crate::operation::{Operation, REQUEST_NAMES};
 
 /// The operations that change state and have no effect, by the reason. Those of IAM and Organizations need no entry.
-const WITHOUT_EFFECT: [(&str, &str); 7] = [
+const WITHOUT_EFFECT: [(&str, &str); 8] = [
     ("its handler checks each message", "ReceiveMessage Subscribe"),
     (
         "the caller supplies the events",
@@ -27,6 +27,7 @@ const WITHOUT_EFFECT: [(&str, &str); 7] = [
         "DisableRule DeleteRule RemoveTargets PauseTarget PurgeDeadLetters PurgeQueue DeleteMessage DeleteLogStream \
          ChangeMessageVisibility CancelMessageMoveTask PauseRegionLink DeleteRegionLink DeleteDetector",
     ),
+    ("it moves a message only to the dead-letter queue that its queue already has, as a receive does", "FailMessage"),
     (
         "it manages permissions, or who may send",
         "RemovePermission DeleteQueuePolicy RemoveQueuePermission \

@@ -425,7 +425,7 @@ fn a_scrape_is_limited_to_the_queues_with_the_oldest_messages() {
     let samples = [queue_sample(1, last, 3, 7_000), queue_sample(2, last, 2, 4_000)];
     let families = Scrape::of(&node.store.lock()).families(&node.view, &samples);
     let text = prometheus::TextEncoder::new().encode_to_string(&families).unwrap();
-    assert_eq!(text.matches("queue=").count(), 4 * EXPORT_LIMIT_QUEUES);
+    assert_eq!(text.matches("queue=").count(), 5 * EXPORT_LIMIT_QUEUES);
     for (name, queue, value) in
         [("visible_messages", last, 5), ("backlog_age_seconds", last, 7), ("visible_messages", 0, 0)]
     {
