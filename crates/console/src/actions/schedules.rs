@@ -13,8 +13,10 @@ use crate::html::{format, links};
 use crate::visit::Visit;
 
 const EXPRESSION_HINT: &str = "`at(2027-01-31T09:00:00)`, `rate(5 minutes)` or `cron(0 8 ? * MON-FRI *)`";
-const ROLE_HINT: &str = "The role must trust `scheduler.amazonaws.com`, and may need a policy for the target. With \
-                         `--create-role` in place of `--role-arn`, the CLI creates such a role.";
+const ROLE_HINT: &str = "The role must trust `scheduler.amazonaws.com`, and may need a policy for the target. One that \
+                         Bascule created for another schedule or for reminders works only for those. With \
+                         `--create-role` in place of `--role-arn`, the CLI creates a role.";
+const NO_ROLE: &str = "Pick a role, or let the CLI create one: `bascule schedule create` with `--create-role`.";
 
 pub(crate) async fn stored_schedule(visit: &Visit<'_>) -> Result<Schedule, Refusal> {
     let request =
@@ -59,7 +61,7 @@ async fn read_target(visit: &Visit<'_>, form: &mut Form<'_>, stored: ScheduleTar
     let arn = form.pick("Target", "target-arn", &stored.arn, &targets);
     form.require(!arn.is_empty(), "Pick a target.");
     let role_arn = form.pick("Role", "role-arn", &stored.role_arn, &roles);
-    form.require(!role_arn.is_empty(), "Pick a role.");
+    form.require(!role_arn.is_empty(), NO_ROLE);
     form.hint(ROLE_HINT);
     let input = form.document("Input (optional)", "input", &stored.input);
     let event = stored.event_bridge_parameters.clone().unwrap_or_default();

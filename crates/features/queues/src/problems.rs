@@ -25,6 +25,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) age_s: u64,
     /// How long the queue delays each message.
     pub(crate) delay_s: u64,
+    /// The time since its dead letters were last sent back.
+    pub(crate) sent_back_ms: Option<u64>,
     pub(crate) is_full: bool,
     pub(crate) is_dead_letter_queue: bool,
     pub(crate) has_key_problem: bool,
@@ -125,7 +127,8 @@ impl Facts<'_> {
 
     /// Whether a message has lately used up its receives. Without consumers, that concerns only the dead-letter queue.
     fn has_exhausted(&self, rate: fn(&Report) -> Rate) -> bool {
-        self.has_active_consumer() && self.happened_within(rate, EXHAUSTED_MS)
+        let limit_ms = self.sent_back_ms.map_or(EXHAUSTED_MS, |ms| ms.min(EXHAUSTED_MS));
+        self.has_active_consumer() && self.happened_within(rate, limit_ms)
     }
 
     fn happened_within(&self, rate: fn(&Report) -> Rate, limit_ms: u64) -> bool {
@@ -331,6 +334,7 @@ mod tests {
             waited_s: 1,
             age_s: 1,
             delay_s: 0,
+            sent_back_ms: None,
             is_full: false,
             is_dead_letter_queue: false,
             has_key_problem: false,
@@ -389,7 +393,7 @@ mod tests {
     #[test]
     fn each_situation_gets_its_problem() {
         type Change = fn(&mut Facts<'_>, &mut Report);
-        let cases: [(&str, Change, Problem); 24] = [
+        let cases: [(&str, Change, Problem); 25] = [
             ("working", |_, _| {}, Problem::None),
             ("a key is disabled", |it, _| it.has_key_problem = true, Problem::KeyUnavailable),
             ("a dead-letter queue that is drained", |it, _| it.is_dead_letter_queue = true, Problem::None),
@@ -421,6 +425,11 @@ mod tests {
             (
                 "its consumer has left",
                 |it, by| (it.visible, by.last_failures, by.is_active) = (0, rate(0.0, 200), false),
+                Problem::None,
+            ),
+            (
+                "it was sent back",
+                |it, by| (it.visible, it.sent_back_ms, by.last_failures) = (0, Some(9_000), rate(0.0, 10)),
                 Problem::None,
             ),
             ("long ago", |_, by| (by.last_failures, by.last_repeats) = (rate(0.0, 300), rate(0.0, 300)), Problem::None),

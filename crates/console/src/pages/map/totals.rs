@@ -104,7 +104,8 @@ impl Counts<'_> {
             let cause = format!("The oldest delivery has waited for {}.", format::duration(age));
             self.problem(PENDING, Severity::Bad, "waiting", &cause).filter(|_| age >= WAITING_LIMIT_SECONDS)
         };
-        self.problem(FAILED, Severity::Bad, "failed", "These deliveries are not tried again.")
+        let given_up = "These deliveries are not tried again. Each event's page shows why.";
+        self.problem(FAILED, Severity::Bad, "failed", given_up)
             .or_else(stuck)
             .or_else(|| self.problem(RETRIED, Severity::Warning, "retried", "A target did not accept these at once."))
     }

@@ -62,10 +62,11 @@ impl InQueue<'_> {
     pub(super) fn diagnosis(&self, names: Names<'_>) -> Option<Diagnosis> {
         let (last, deciding) = (self.steps().next_back()?, self.record.deciding_step(self.target));
         let count = self.receive_counts().pop().unwrap_or_default();
+        let since = if self.steps().any(|it| it.kind() == StepKind::Moved) { " since it was moved" } else { "" };
         let received = match count {
-            0 => "No receive of it is recorded.".to_owned(),
-            1 => "It was received once.".to_owned(),
-            _ => format!("It was received {count} times."),
+            0 => format!("No receive of it is recorded{since}."),
+            1 => format!("It was received once{since}."),
+            _ => format!("It was received {count} times{since}."),
         };
         let error =
             self.steps().rev().take_while(|it| it.kind() != StepKind::Moved).find(|it| it.kind() == StepKind::Failed);

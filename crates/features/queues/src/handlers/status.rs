@@ -21,6 +21,7 @@ use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_permissions::operation::Operation;
 use bascule_ports::node_queries::{TOPIC_LIMIT_QUESTIONS, Topic};
+use bascule_routing::move_tasks::QueueTasks;
 use bascule_slots::FairSlots;
 use bascule_view::{Queue, View};
 
@@ -120,6 +121,7 @@ impl Survey<'_> {
             waited_s: self.answers.about(at).map(|it| it.longest_wait_ms / 1_000).max().unwrap_or_default(),
             age_s: counts.oldest_message_age_seconds(),
             delay_s: queue.delay_s.into(),
+            sent_back_ms: self.sent_back_ms(queue),
             is_full: has_no_room(count, settings.max_messages) || has_no_room(bytes, settings.max_bytes),
             is_dead_letter_queue: sources.is_some(),
             has_key_problem: check_key(self.view, queue.uid).is_err()
@@ -140,6 +142,13 @@ impl Survey<'_> {
             notes: self.answers.notes.clone(),
             ..found
         }
+    }
+
+    /// The age of the newest move task of the queue's dead-letter queue.
+    fn sent_back_ms(&self, queue: &Queue) -> Option<u64> {
+        let dead_letters = self.view.queue_of(&queue.settings.redrive.as_ref()?.to)?;
+        let tasks = QueueTasks::of(self.view, dead_letters.account, dead_letters.uid).ok()?;
+        Some(self.now.0.saturating_sub(tasks.record.tasks.first()?.started_ms))
     }
 
     fn consumer(&self, it: Report) -> QueueConsumer {

@@ -21,8 +21,8 @@ const TARGETS_COUNT: usize = 5;
 pub(super) fn last_error(it: &TargetDelivery) -> String {
     match (it.last_error_code.as_str(), it.last_error_message.as_str()) {
         ("", _) => String::new(),
-        (code, "") => format!(" The last error of `{}` was {code}.", it.target_id),
-        (code, message) => format!(" The last error of `{}` was {code}: {message}", it.target_id),
+        (code, "") => format!(" The last error of `{}`, for any event, was {code}.", it.target_id),
+        (code, message) => format!(" The last error of `{}`, for any event, was {code}: {message}", it.target_id),
     }
 }
 

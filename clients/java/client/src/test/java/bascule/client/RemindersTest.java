@@ -99,7 +99,7 @@ class RemindersTest {
 
     @Test
     void cancellingSaysWhetherTheReminderExisted() throws IOException, InterruptedException {
-        try (var server = new ScriptedServer("lost ok RESOURCE_NOT_FOUND ACCESS_DENIED")) {
+        try (var server = new ScriptedServer("lost ok RESOURCE_NOT_FOUND ok ACCESS_DENIED")) {
             assertEquals(true, server.client().cancelReminder(ScriptedServer.ARN_PREFIX + "q", "n"));
             assertEquals(false, server.client().cancelReminder("q", "n"));
             assertThrows(BasculeException.class, () -> server.client().cancelReminder("q", "n"));
