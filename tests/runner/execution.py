@@ -17,8 +17,11 @@ from programs import Test
 POLL_SECONDS = 0.005
 OUTPUT_LIMIT_BYTES = 64 * 1024
 # These tests run several nodes under load. Too many at once leave no processor time for heartbeats.
-CLUSTER_TESTS = re.compile(r"cluster::|crash::|damage::repaired|failover::|rolling::|three_nodes::|under_load::")
-JOBS_PER_CLUSTER_TEST = 3
+# A browser keeps a whole core busy, so too many at once would all reach the time limit.
+HEAVY_TESTS = re.compile(
+    r"chromium::|cluster::|crash::|damage::repaired|failover::|rolling::|three_nodes::|under_load::"
+)
+JOBS_PER_HEAVY_TEST = 3
 # With less idle time than this, the processors count as busy.
 SPARE_IDLE_SHARE = 0.1
 # Seconds in a long run, by the start of the name.
@@ -103,16 +106,16 @@ def estimated_seconds(test: Test) -> float:
     return next((seconds for prefix, seconds in LONGEST_TESTS.items() if test.name.startswith(prefix)), 10)
 
 
-def has_cluster(test: Test) -> bool:
-    return test.program == "daemons" and CLUSTER_TESTS.search(test.name) is not None
+def is_heavy(test: Test) -> bool:
+    return test.program == "daemons" and HEAVY_TESTS.search(test.name) is not None
 
 
 def next_test(waiting: Iterable[Test], running: list[Test], jobs: int) -> Test | None:
     """Returns the first waiting test that may start beside the running ones."""
     if len(running) >= jobs or any(test.name in RUNS_ALONE for test in running):
         return None
-    has_room = sum(map(has_cluster, running)) * JOBS_PER_CLUSTER_TEST < jobs
-    return next((test for test in waiting if has_room or not has_cluster(test)), None)
+    has_room = sum(map(is_heavy, running)) * JOBS_PER_HEAVY_TEST < jobs
+    return next((test for test in waiting if has_room or not is_heavy(test)), None)
 
 
 def adapt(at_once: int, jobs: int, idle_share: float) -> int:

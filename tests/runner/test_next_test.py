@@ -13,6 +13,7 @@ def test_clusters_get_a_third_of_the_jobs():
         ([programs.Test("bascule-tests", "daemons", execution.RUNS_ALONE[0])], 6, None),
         ([cluster, single], 6, cluster),
         ([cluster, cluster], 6, single),
+        ([cluster, programs.Test("bascule-tests", "daemons", "console::chromium::a")], 6, single),
     ]:
         assert execution.next_test([cluster, single], running, jobs) == expected
 

@@ -9,7 +9,7 @@ use crate::pages::map::layout::{self, Layout};
 use crate::pages::rates;
 
 const HEADINGS: [&str; 5] =
-    ["Senders", "Buses", "Rules, schedules, pipes", "Targets and queues", "Consumers, dead letters"];
+    ["Senders", "Buses", "Rules, schedules, pipes", "Targets and queues", "Consumers, failures"];
 const NODE_WIDTH: usize = 160;
 const NODE_HEIGHT: usize = 52;
 const GAP: usize = 78;

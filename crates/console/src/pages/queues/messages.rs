@@ -80,10 +80,9 @@ pub(super) fn errors(visit: &Visit<'_>, peeked: Option<&Peeked>, are_expected: b
             @if found.is_empty() && are_expected {
                 @match peeked {
                     None => p { a href=(visit.url_with("page", "")) { "Show the errors" } },
-                    Some(Ok(it)) if it.messages.is_empty() => p.muted {
-                        "The failed messages are no longer in this queue. The pages of their events show the errors."
+                    Some(Ok(_)) => p.muted {
+                        "No message below carries an error. A reported error stays on the page of its event."
                     },
-                    Some(Ok(_)) => p.muted { "The oldest messages carry no error. See the consumer's own log." },
                     Some(Err(_)) => p.muted { "The errors are kept with the messages, which could not be read." },
                 }
             }

@@ -41,7 +41,8 @@ pub(super) fn problem(it: &TargetDelivery) -> Option<Problem> {
         0 => String::new(),
         count => format!("Events that wait for `{}`: {}. ", it.target_id, format::count(count)),
     };
-    let cause = format!("{waiting}{}{error}", it.reason);
+    let reason = if it.reason.is_empty() { String::new() } else { format!("Reason: {}", it.reason) };
+    let cause = format!("{waiting}{reason}{error}");
     Some(Problem::new(severity, words, &cause))
 }
 
