@@ -76,7 +76,8 @@ def main() -> int:
     times_file = arguments.times.with_suffix(".long.json") if arguments.long else arguments.times
     times = report.read_times(times_file)
     tests = execution.longest_first(select(arguments), times)
-    limit = LONG_LIMIT_SECONDS if arguments.long else LIMIT_SECONDS
+    # One test in a browser looks at hundreds of screens.
+    limit = LONG_LIMIT_SECONDS if arguments.long or "BASCULE_BROWSER_PYTHON" in os.environ else LIMIT_SECONDS
     results = []
     # A long run keeps the timing of a real disk.
     with contextlib.nullcontext() if arguments.long else scratch.in_memory():
