@@ -9,9 +9,10 @@ use bascule_model::time::BootMillis;
 use crate::limits::{UPDATE_INTERVAL_LIMIT_SECONDS, UPDATE_INTERVAL_SECONDS};
 
 /// Each millisecond of an update is followed by this many in which the node starts no other.
-const PAUSE_FACTOR: u64 = 100;
+/// An update also keeps the other nodes busy, so a cluster of three spends about six times that share of one core.
+const PAUSE_FACTOR: u64 = 200;
 /// A slower update mostly waits, such as for a node that is down. Other pages must not stop because of that.
-const COUNTED_LIMIT_MS: u64 = 100;
+const COUNTED_LIMIT_MS: u64 = 50;
 
 /// When the last of the planned updates is due.
 #[derive(Default)]
@@ -35,7 +36,7 @@ mod tests {
     #[test]
     fn pages_update_less_often_as_they_become_more_or_slower() {
         for (pages, took_ms, expected_s) in
-            [(1, 10, 5), (4, 10, 5), (20, 10, 20), (7, 40, 28), (1, 5_000, 10), (1_000, 10, 60)]
+            [(1, 10, 5), (2, 10, 5), (20, 5, 20), (7, 20, 28), (1, 5_000, 10), (1_000, 10, 60)]
         {
             let (pace, mut due_s, mut last_s) = (Pace::default(), vec![0_u32; pages], 0);
             for now_s in 0..600 {

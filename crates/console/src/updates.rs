@@ -54,13 +54,16 @@ pub(crate) struct Load {
     recorded: BTreeSet<&'static str>,
     /// When the reads of content so far are within their rate again.
     content_paid_at: BootMillis,
+    /// When their rate allows the reads that were last refused.
+    content_due_at: BootMillis,
     /// By operation and fingerprint. An empty fingerprint stands for all calls of the operation.
     denied: BTreeMap<(&'static str, String), Refusal>,
 }
 
 impl Load {
-    pub(crate) const fn new(now: BootMillis) -> Self {
-        Self { since: now, recorded: BTreeSet::new(), content_paid_at: now, denied: BTreeMap::new() }
+    pub(crate) fn new(now: BootMillis) -> Self {
+        let (recorded, denied) = (BTreeSet::new(), BTreeMap::new());
+        Self { since: now, recorded, content_paid_at: now, content_due_at: now, denied }
     }
 
     pub(crate) fn is_recorded(&self, operation: &str) -> bool {
@@ -82,11 +85,17 @@ impl Load {
     /// Counts reads of events' content, if their rate allows them.
     pub(crate) fn take_content_reads(&mut self, count: u64, now: BootMillis) -> bool {
         let ahead_ms = self.content_paid_at.since(now) + count * CONTENT_READ_LIMIT_MS;
-        let is_allowed = ahead_ms <= CONTENT_READS_LIMIT_COUNT * CONTENT_READ_LIMIT_MS;
-        if is_allowed {
+        let excess_ms = ahead_ms.saturating_sub(CONTENT_READS_LIMIT_COUNT * CONTENT_READ_LIMIT_MS);
+        self.content_due_at = BootMillis(now.0 + excess_ms);
+        if excess_ms == 0 {
             self.content_paid_at = BootMillis(now.0 + ahead_ms);
         }
-        is_allowed
+        excess_ms == 0
+    }
+
+    /// Whether the last reads of content were refused, and would be again.
+    pub(crate) fn waits_for_content(&self, now: BootMillis) -> bool {
+        self.content_due_at.since(now) > 0
     }
 
     pub(crate) fn note_success(&mut self, operation: &'static str) {
@@ -150,6 +159,15 @@ mod tests {
             load.note_denial(&metrics(&bus.to_string(), 0), &Refusal::new(Reason::AccessDenied, "no"));
         }
         load
+    }
+
+    #[test]
+    fn refused_reads_wait_until_their_rate_allows_them() {
+        let mut load = Load::new(BootMillis(0));
+        assert!(load.take_content_reads(10, BootMillis(0)) && !load.waits_for_content(BootMillis(0)));
+        assert!(!load.take_content_reads(10, BootMillis(5_000)));
+        assert!(load.waits_for_content(BootMillis(119_999)) && !load.waits_for_content(BootMillis(120_000)));
+        assert!(load.take_content_reads(10, BootMillis(120_000)));
     }
 
     #[test]

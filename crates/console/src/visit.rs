@@ -95,6 +95,11 @@ impl<'a> Visit<'a> {
         should
     }
 
+    /// Whether this update need not look for content, because it could not read what an earlier one found.
+    pub(crate) fn waits_for_content(&self) -> bool {
+        self.is_update() && self.load.lock().waits_for_content(self.began)
+    }
+
     /// Lets later updates of this page build on this visit.
     pub(crate) fn expect_updates(&self) {
         let load = self.load.lock().clone();

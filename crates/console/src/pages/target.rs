@@ -160,6 +160,10 @@ fn can_resend(event: &ExplainEventResponse, delivery: &ExplainedDelivery) -> boo
 
 /// The history is searched by bus, so this takes the rule's events from one page of the bus's.
 async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal> {
+    let unchanged = html! { #attempts data-keep {} };
+    if visit.waits_for_content() {
+        return Ok(unchanged);
+    }
     let outcomes = UNDELIVERED.into_iter().filter(|_| visit.param("show") == "undelivered").map(i32::from).collect();
     let (event_bus_name, page_token) = (path.bus.clone(), visit.page_token());
     let found = visit.call(SearchEventsRequest { event_bus_name, outcomes, page_token, ..Default::default() }).await?;
@@ -173,7 +177,7 @@ async fn attempts(visit: &Visit<'_>, path: &TargetPath) -> Result<Html, Refusal>
     let minute = |it: &RecentEvent| matches!(it.outcome(), EventOutcome::Retrying).then_some(visit.now.0 / 60_000);
     let state = format!("{:?}", own.iter().map(|it| (&it.event_id, it.outcome, minute(it))).collect::<Vec<_>>());
     if !visit.should_read_content(Some(&state), own.len() as u64) {
-        return Ok(html! { #attempts data-keep {} });
+        return Ok(unchanged);
     }
     let explain = |event: &&RecentEvent| {
         let (event_bus_name, rule) = (path.bus.clone(), path.rule.clone());
