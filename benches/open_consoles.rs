@@ -18,6 +18,8 @@ const PUT_INTERVAL: Duration = Duration::from_millis(250);
 /// In this time, the updates spread out.
 const WARM_UP: Duration = Duration::from_secs(20);
 const MEASURED: Duration = Duration::from_secs(60);
+/// The page of a busy target reads its events again only once in this time.
+const MEASURED_FOR_TARGET: Duration = Duration::from_secs(150);
 const BUSES: u32 = 5;
 const RULES: u32 = 100;
 const QUEUES: u32 = 20;
@@ -61,13 +63,19 @@ async fn load(browser: &Browser, url: &str, headers: &[(&str, &str)]) -> Outcome
 }
 
 /// Returns the percentage of one core that the nodes use together, and the number of updates in the measured time.
-async fn measure(nodes: &Nodes, client: &Client, browsers: &[Browser], urls: &[&str]) -> Outcome<(f64, u32)> {
+async fn measure(
+    nodes: &Nodes,
+    client: &Client,
+    browsers: &[Browser],
+    urls: &[&str],
+    measured: Duration,
+) -> Outcome<(f64, u32)> {
     let mut pages = Vec::new();
     for (browser, url) in browsers.iter().zip(urls.iter().cycle()) {
         pages.push((browser, *url, load(browser, url, &[]).await?));
     }
     let (mut beat, mut puts, mut result) = (interval(PUT_INTERVAL), 0, (0.0, 0));
-    for length in [WARM_UP, MEASURED] {
+    for length in [WARM_UP, measured] {
         let (began, before, mut updates) = (Instant::now(), processor_time(nodes)?, 0);
         while began.elapsed() < length {
             beat.tick().await;
@@ -91,7 +99,7 @@ pub async fn run() -> Outcome {
     for number in nodes.numbers().into_iter().cycle().take(CONSOLES as usize) {
         browsers.push(Browser::of(&nodes.client(number).await?).await?);
     }
-    let ((without, _), mut out) = (measure(&nodes, &client, &[], &[]).await?, io::stdout());
+    let ((without, _), mut out) = (measure(&nodes, &client, &[], &[], MEASURED).await?, io::stdout());
     writeln!(out, "without consoles: {without:.1} % of a core")?;
     let target = "/target?bus=bus-0&rule=rule-0&target=queue";
     let mixed = [
@@ -107,9 +115,13 @@ pub async fn run() -> Outcome {
         "/cluster",
     ];
     let mut all = Vec::new();
-    for (name, urls) in [("ten different pages", &mixed[..]), ("the map", &["/map"]), ("a target", &[target])] {
-        let (with, updates) = measure(&nodes, &client, &browsers, urls).await?;
-        let every_s = MEASURED.as_secs_f64() * f64::from(CONSOLES) / f64::from(updates);
+    for (name, urls, measured) in [
+        ("ten different pages", &mixed[..], MEASURED),
+        ("the map", &["/map"], MEASURED),
+        ("a target", &[target], MEASURED_FOR_TARGET),
+    ] {
+        let (with, updates) = measure(&nodes, &client, &browsers, urls, measured).await?;
+        let every_s = measured.as_secs_f64() * f64::from(CONSOLES) / f64::from(updates);
         writeln!(
             out,
             "{CONSOLES} consoles on {name} add {:.1} %, and each updates every {every_s:.0} s",

@@ -15,6 +15,7 @@ mod node;
 mod payload_rates;
 pub mod query;
 mod recent_events;
+mod recent_pages;
 pub mod record;
 mod recorder;
 mod segment;

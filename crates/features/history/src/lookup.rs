@@ -79,14 +79,14 @@ impl Lookup {
         }
     }
 
-    fn read(&mut self, (at, number): PageAt) -> Vec<Block> {
+    fn read(&mut self, (at, number): PageAt) -> Vec<Arc<Block>> {
         let segment = Arc::clone(&self.segments[at]);
-        let page = segment.summary.pages.get(number);
-        let blocks = page.map(|page| segment.read_page(&self.folder, page)).unwrap_or_default();
-        if blocks.iter().any(Option::is_none) {
+        let Some(page) = segment.summary.pages.get(number) else { return Vec::new() };
+        let (blocks, is_whole) = segment.shared_page(&self.folder, page);
+        if !is_whole {
             self.note_damage(&segment);
         }
-        blocks.into_iter().flatten().collect()
+        blocks
     }
 
     /// Keeps the first and the last pages of too many.
@@ -167,19 +167,21 @@ impl Lookup {
             let having = having.map(|(at, _)| at).collect();
             pages.extend(self.bounded(having));
         }
-        for of in pages.into_iter().flat_map(|page| self.read(page)).flat_map(|block| block.progress) {
-            // A node that has lost the end of its log reuses sequences, so what is older than an event is not its own.
-            for attempt in &of.attempts {
-                for record in wanted.get_mut(&(of.group, attempt.sequence)).into_iter().flatten() {
-                    if attempt.started_ms.saturating_add(CLOCK_SKEW_MS) >= record.received_ms {
-                        record.add_attempt(attempt.clone());
+        for block in pages.into_iter().flat_map(|page| self.read(page)) {
+            for of in &block.progress {
+                // A node that has lost the end of its log reuses sequences, so what is older than an event is not its own.
+                for attempt in &of.attempts {
+                    for record in wanted.get_mut(&(of.group, attempt.sequence)).into_iter().flatten() {
+                        if attempt.started_ms.saturating_add(CLOCK_SKEW_MS) >= record.received_ms {
+                            record.add_attempt(attempt.clone());
+                        }
                     }
                 }
-            }
-            for ended in &of.ends {
-                for record in wanted.get_mut(&(of.group, ended.sequence)).into_iter().flatten() {
-                    if ended.end.at_ms >= record.received_ms {
-                        record.ends.push(ended.end.clone());
+                for ended in &of.ends {
+                    for record in wanted.get_mut(&(of.group, ended.sequence)).into_iter().flatten() {
+                        if ended.end.at_ms >= record.received_ms {
+                            record.ends.push(ended.end.clone());
+                        }
                     }
                 }
             }

@@ -12,6 +12,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
@@ -23,6 +24,7 @@ use bascule_statemachine::shard::message_steps::ID_BYTES;
 
 use crate::block::{Block, Gap, GapCause};
 use crate::encoded_block::EncodedBlock;
+use crate::recent_pages::RecentPages;
 
 /// A page takes no more blocks once it has this size.
 pub(crate) const PAGE_BYTES: u64 = 256 << 10;
@@ -45,11 +47,13 @@ pub(crate) struct Folder {
     pub(crate) first_number: AtomicU64,
     /// How often a part of a file could not be read.
     pub(crate) damaged_reads: AtomicU64,
+    recent_pages: RecentPages,
 }
 
 impl Folder {
     pub(crate) fn new(path: PathBuf, cipher: AtRestCipher) -> Self {
-        Self { path, cipher, first_number: AtomicU64::new(0), damaged_reads: AtomicU64::new(0) }
+        let (first_number, damaged_reads) = (AtomicU64::new(0), AtomicU64::new(0));
+        Self { path, cipher, first_number, damaged_reads, recent_pages: RecentPages::default() }
     }
 
     /// Returns the segments that have a file, oldest first, without reading them.
@@ -274,6 +278,13 @@ impl Segment {
     /// Reads the blocks of a page. One that cannot be read is `None`.
     pub(crate) fn read_page(&self, folder: &Folder, page: &Page) -> Vec<Option<Block>> {
         self.read::<Block>(folder, BLOCKS, page.start, page.end).into_iter().map(|(_, block)| block).collect()
+    }
+
+    /// Returns the undamaged blocks of a page, and whether those are all. They may come from an earlier read.
+    pub(crate) fn shared_page(&self, folder: &Folder, page: &Page) -> (Vec<Arc<Block>>, bool) {
+        folder.recent_pages.blocks(self.number, page.start..page.end, |bytes| {
+            self.read::<Block>(folder, BLOCKS, bytes.start, bytes.end).into_iter().map(|(_, block)| block).collect()
+        })
     }
 
     /// Returns the numbers of the pages that may have this event, or `None` if the index is damaged.
