@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 
 use crate::block::Block;
 
-const LIMIT_PAGES: usize = 8;
+/// The most pages of the history that a node keeps decoded.
+const KEPT_LIMIT_PAGES: usize = 8;
 
 #[derive(Clone)]
 struct Kept {
@@ -43,7 +44,7 @@ impl RecentPages {
             let mut all = self.0.lock();
             all.retain(|it| !is_same(it));
             all.push_back(Kept { segment, bytes, blocks: blocks.clone() });
-            if all.len() > LIMIT_PAGES {
+            if all.len() > KEPT_LIMIT_PAGES {
                 all.pop_front();
             }
         }
@@ -79,7 +80,7 @@ mod tests {
         ] {
             assert_eq!(read(segment, end, is_whole), expected, "{segment} {end}");
         }
-        (3..=1 + LIMIT_PAGES as u64).for_each(|segment| _ = read(segment, 1, true));
+        (3..=1 + KEPT_LIMIT_PAGES as u64).for_each(|segment| _ = read(segment, 1, true));
         assert_eq!((read(2, 4, true), read(1, 4, true)), (None, Some(0..4)));
     }
 }
