@@ -26,6 +26,8 @@ JOBS_PER_HEAVY_TEST = 3
 SPARE_IDLE_SHARE = 0.1
 # Seconds in a long run, by the start of the name.
 LONGEST_TESTS = {"deploy::release::": 2_400, "clients::": 300, "providers::outage::": 300, "crash::": 120}
+# These get a multiple of the time limit, because each runs a whole suite.
+LIMIT_FACTORS = {"clients::python": 3}
 RUNS_ALONE = (
     # The scripts that come with these recorded folders have fixed time limits, so they run first, and nothing beside.
     "releases::recorded_folders::format_2_is_fully_readable",
@@ -139,7 +141,7 @@ def run_all(tests: list[Test], jobs: int, limit_seconds: float, folder: Path) ->
                 running.append(Running(test, folder / f"test-{len(waiting)}"))
             time.sleep(POLL_SECONDS)
             for one in list(running):
-                if result := one.poll(limit_seconds):
+                if result := one.poll(limit_seconds * LIMIT_FACTORS.get(one.test.name, 1)):
                     running.remove(one)
                     yield result
     finally:
