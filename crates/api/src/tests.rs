@@ -130,6 +130,7 @@ fn every_write_verb_is_declared_as_a_write() {
         "HoldUpgrade",
         "List",
         "Lookup",
+        "PeekMessages",
         "ReadArchive",
         "ReadAuditLog",
         "ReceiveMessage",
