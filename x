@@ -82,6 +82,7 @@ help() {
                      a million one-time schedules on three nodes: memory, delay, and one run each through leader kills
 ./x sizes            print the sizes of the crates, the longest files and the manual
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
+./x arm64 ARGS       on x86-64, run cargo for arm64 Linux, with tests and programs under qemu; the output is in arm64/ of the build folder
 ./x cargo ARGS       run cargo with the compilers, RocksDB and build folder of the commands above
 
 Campaigns, `bench cluster` and `bench delivery` write their reports to reports/ in the build folder, below ~/.cache/bascule.
@@ -92,9 +93,7 @@ TEXT
 build_env() {
     export CC="${BASCULE_CC:-clang-14}" CXX="${BASCULE_CXX:-clang++-14}"
     if [ -z "${ROCKSDB_LIB_DIR:-}" ] && [ "$(uname -s)" = Linux ]; then
-        key=$( { echo "$CXX"; grep -A1 '^name = "librocksdb-sys"' Cargo.lock; cat scripts/build-rocksdb; } | checksum 16)
-        export ROCKSDB_LIB_DIR="$cache/rocksdb-$key" ROCKSDB_STATIC=1
-        [ -d "$ROCKSDB_LIB_DIR" ] || locked rocksdb build_rocksdb
+        rocksdb_env
     fi
     # The other C libraries have the same flags in every profile, so ccache compiles each of their files once.
     if command -v ccache >/dev/null 2>&1; then
@@ -107,6 +106,28 @@ build_env() {
     [ -d "$CARGO_TARGET_DIR" ] || [ -n "${BASCULE_TARGET_DIR:-}" ] || locked copy copy_dependencies
     mkdir -p "$CARGO_TARGET_DIR/reports"
     [ -n "${BASCULE_TARGET_DIR:-}" ] || pwd -P >"$CARGO_TARGET_DIR/clone"
+}
+
+# Selects the RocksDB that the compiler in CXX has built.
+rocksdb_env() {
+    key=$( { echo "$CXX"; grep -A1 '^name = "librocksdb-sys"' Cargo.lock; cat scripts/build-rocksdb; } | checksum 16)
+    export ROCKSDB_LIB_DIR="$cache/rocksdb-$key" ROCKSDB_STATIC=1
+    [ -d "$ROCKSDB_LIB_DIR" ] || locked rocksdb build_rocksdb
+}
+
+# Changes the environment of `build_env` so that cargo builds for arm64, and runs what it has built under qemu.
+arm64_env() {
+    target=aarch64-unknown-linux-gnu host_path=$PATH host_cxx=$CXX
+    (PACKAGES="g++-aarch64-linux-gnu qemu-user" && packages)
+    rustup target list --installed | grep -qx "$target" || rustup target add "$target"
+    # That folder has the linker and the archiver for arm64 under their usual names.
+    CXX="$CXX --target=$target" PATH="/usr/aarch64-linux-gnu/bin:$PATH"
+    rocksdb_env
+    CXX=$host_cxx PATH=$host_path
+    export CARGO_BUILD_TARGET=$target CARGO_TARGET_DIR="$CARGO_TARGET_DIR/arm64" QEMU_LD_PREFIX=/usr/aarch64-linux-gnu
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64
+    export BINDGEN_EXTRA_CLANG_ARGS_aarch64_unknown_linux_gnu=-I/usr/aarch64-linux-gnu/include
 }
 
 # Runs cargo with huge pages for the allocator of rustc, which makes it about a tenth faster. The daemon reads the same
@@ -146,17 +167,7 @@ copy_dependencies() {
     say "copying compiled dependencies from another clone"
     new="$CARGO_TARGET_DIR.new"
     rm -rf "$new"
-    for profile in debug release; do
-        from="${newest%/clone}/$profile"
-        [ -f "$from/.cargo-lock" ] || continue
-        mkdir -p "$new/$profile"
-        : >"$new/$profile/.cargo-lock"
-        # Only libraries and build scripts of other projects are copied, and not while a build changes them.
-        # shellcheck disable=SC2016 # expanded by the inner shell
-        flock -w 60 -s "$from/.cargo-lock" sh -c 'cd "$1" &&
-            find .fingerprint build deps -mindepth 1 -maxdepth 1 ! -name "*bascule*" ! -name "*.o" \
-                \( -type d -o -name "*.*" \) -exec cp -a --parents -t "$2" {} +' - "$from" "$new/$profile" || rm -rf "${new:?}/$profile"
-    done
+    scripts/copy-dependencies "${newest%/clone}" "$new"
     [ ! -d "$new" ] || mv "$new" "$CARGO_TARGET_DIR"
     for owner in "$cache"/build-*/clone; do
         # The file is empty while another run writes it.
@@ -344,9 +355,9 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources scripts/build-dist scripts/install-python scripts/sizes deploy/deb/* deploy/release/build deploy/release/version \
-        deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* tests/browser/install scripts/site/build \
-        examples/shop/run examples/shop/database
+    shellcheck --external-sources scripts/build-dist scripts/copy-dependencies scripts/install-python scripts/sizes deploy/deb/* \
+        deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* \
+        tests/browser/install scripts/site/build examples/shop/run examples/shop/database
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
     deploy/release/version >/dev/null
@@ -851,6 +862,12 @@ sample)
     ;;
 cargo)
     build_env
+    exec cargo "$@"
+    ;;
+arm64)
+    build_tools
+    build_env
+    arm64_env
     exec cargo "$@"
     ;;
 check)

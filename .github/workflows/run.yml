@@ -27,9 +27,7 @@ jobs:
         ~/.cache/bascule/python-*
         ~/.cache/bascule/clients-tools-*
         ~/.cache/bascule/schema-suite-*
-        ~/.cache/bascule/build-*/debug/.fingerprint
         ~/.cache/bascule/build-*/debug/build
-        ~/.cache/bascule/build-*/debug/deps
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -78,12 +76,10 @@ jobs:
       - name: Keep the project's own builds out of the cache
         id: prune
         if: inputs.save-cache && steps.cache.outputs.cache-hit != 'true'
-        # Programs and tests are the files without an extension.
         run: |
           cd ~/.cache/bascule/build-*/debug
-          find .fingerprint build deps -mindepth 1 -maxdepth 1 \
-            \( -name '*bascule*' -o -name '*.o' -o -type f ! -name '*.*' \) -exec rm -rf {} +
-          du -shc .fingerprint build deps
+          rm -rf build/*bascule*
+          du -sh build
       - if: steps.prune.outcome == 'success'
         uses: actions/cache/save@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
