@@ -38,6 +38,7 @@ use bascule_view::store::ViewStore;
 
 use crate::services::base::BaseServices;
 use crate::services::bootstrap::Bootstrap;
+use crate::trust::issued::IssuedRecord;
 
 use files::RotatedFiles;
 use signer_watch::SignerWatch;
@@ -73,6 +74,7 @@ pub fn start(
         crypto: Arc::clone(&bootstrap.payload_crypto),
         groups: Arc::downgrade(&services.groups),
         view_store: Arc::clone(&services.view_store),
+        issued: Arc::clone(&services.issued),
         account: bootstrap.identity.scope.account().number(),
         spawn: Arc::clone(&spawn),
         candidate: None,
@@ -87,6 +89,7 @@ struct RotationWorker {
     crypto: Arc<PayloadCrypto>,
     groups: Weak<Groups>,
     view_store: Arc<ViewStore>,
+    issued: Arc<IssuedRecord>,
     account: u64,
     spawn: Arc<dyn Spawn>,
     report: RotationReport,
@@ -212,6 +215,7 @@ impl RotationWorker {
             RotationStep::IssueCertificates => {
                 self.blocking(move |files| files.change_certificates(|issuer, tls| issuer.reissue(tls, cluster, node)))
                     .await?;
+                self.replace_operator().await?;
             }
             RotationStep::Reconnect => {
                 self.files.peer_tls.iter().for_each(|tls| tls.request_reconnect());
@@ -255,6 +259,15 @@ impl RotationWorker {
             }
         }
         Ok(())
+    }
+
+    /// Records the new operator certificate before anyone can use it. If this node were removed in between, the other
+    /// nodes would refuse the only certificate that the operator has.
+    async fn replace_operator(&self) -> Result<(), String> {
+        let next = self.blocking(|files| files.next_operator().map_err(|error| error.with_file_advice(""))).await?;
+        let Some(next) = next else { return Ok(()) };
+        self.issued.record_operator(&next.certificate_pem).await?;
+        self.blocking(|files| files.change_certificates(|issuer, _| issuer.replace_operator(next))).await
     }
 
     /// Waits until the data keys are replaced. One account's broken key must not block the rotation, so keys under

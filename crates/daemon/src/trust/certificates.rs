@@ -237,12 +237,19 @@ impl<'a> CertIssuer<'a> {
         Ok(Validity { not_after_unix_s: whole.not_after_unix_s.min(until), ..whole })
     }
 
-    fn issue(&self, leaf: &Leaf, (certificate, key): (&str, &str), mode: WriteMode) -> Result<(), Error> {
+    fn issue(&self, leaf: &Leaf, files: (&str, &str), mode: WriteMode) -> Result<(), Error> {
+        self.store(self.sign(leaf)?, files, mode)
+    }
+
+    fn sign(&self, leaf: &Leaf) -> Result<IssuedCert, Error> {
         // Until a CA is retired, some clients may trust no later one.
         let oldest = matches!(leaf, Leaf::Server(_)).then(|| self.all.valid(now_unix_s(self.clock)).pop()).flatten();
         let authority = oldest.as_ref().unwrap_or(&self.authority);
-        let validity = self.leaf_validity(authority)?;
-        let IssuedCert { certificate_pem, key: secret } = authority.issue(leaf, validity, serial(self.entropy)?)?;
+        Ok(authority.issue(leaf, self.leaf_validity(authority)?, serial(self.entropy)?)?)
+    }
+
+    fn store(&self, issued: IssuedCert, (certificate, key): (&str, &str), mode: WriteMode) -> Result<(), Error> {
+        let IssuedCert { certificate_pem, key: secret } = issued;
         let (certificate, key) = (self.folder.join(certificate), self.folder.join(key));
         match mode {
             WriteMode::Create => {

@@ -11,9 +11,11 @@ pub mod workloads;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::Notify;
+use tokio::time::timeout;
 
 use bascule_ingress::key_status::KeyStatus;
 use bascule_ingress::limits::USER_SESSION_LIMIT_SECONDS;
@@ -38,6 +40,8 @@ use rules::{Authority, Listener, Presented, Verdict};
 
 /// How many credentials wait for the control group. Further short-lived ones are not recorded.
 const WAITING_LIMIT_COUNT: usize = 20_000;
+/// How long a rotation waits for the record of a new operator certificate, before it reports that and tries again.
+const RECORD_LIMIT_MS: u64 = 30_000;
 
 /// This node's access to the record of issued credentials.
 pub struct IssuedRecord {
@@ -99,6 +103,22 @@ impl IssuedRecord {
         let fingerprint = certificate.digest.clone();
         self.queue(certificate);
         Ok(fingerprint)
+    }
+
+    /// Records an operator certificate whose key this node has, and waits until the view has it.
+    ///
+    /// # Errors
+    /// Fails with the reason if that takes too long.
+    pub async fn record_operator(&self, pem: &str) -> Result<(), String> {
+        if !self.view_store.current().has(Feature::IssuedCredentials) {
+            return Ok(());
+        }
+        let added = self.add_certificate(pem, CredentialKind::Operator, Some(self.node));
+        let (fingerprint, mut changes) = (added.map_err(|error| error.to_string())?, self.view_store.changes());
+        let is_recorded = changes.wait_for(|_| self.view_store.current().issued.contains(&fingerprint));
+        let waited = timeout(Duration::from_millis(RECORD_LIMIT_MS), is_recorded).await;
+        let problem = "the control group has not recorded the new operator certificate; the node's log has the reason";
+        waited.ok().and_then(Result::ok).map(drop).ok_or_else(|| problem.to_owned())
     }
 
     fn queue(&self, credential: IssuedCredential) {

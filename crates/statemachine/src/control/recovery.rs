@@ -59,7 +59,8 @@ pub fn keep_only(rows: &mut Overlay<'_>, survivor: NodeId, log_index: u64, now: 
         // The operator is in the middle of an outage, and may have only the certificate of a lost node.
         for (_, row) in rows.scan(&Range::all(Table::IssuedCredentials, [0_u64]), usize::MAX)? {
             let row: IssuedCredential = codec::decode(&row)?;
-            if row.kind() == CredentialKind::Operator && !gone_before.contains(&row.holder) {
+            let is_of_lost_node = row.holder != survivor.0 && !gone_before.contains(&row.holder);
+            if row.kind() == CredentialKind::Operator && is_of_lost_node {
                 exposure::keep(issued, row.short_id());
             }
         }

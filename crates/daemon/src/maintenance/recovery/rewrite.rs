@@ -87,6 +87,9 @@ fn replace_peer_authority(settings: &Settings, identity: &NodeIdentity, env: &En
         let successor = issuer()?.generate_successor(identity.cluster, signer)?;
         issuer()?.add_successor(successor.as_bytes())?;
         issuer()?.reissue(&settings.tls, identity.cluster, identity.node)?;
+        if let Some(next) = issuer()?.next_operator(&settings.tls, identity.cluster)? {
+            issuer()?.replace_operator(next)?;
+        }
         issuer()?.restrict_peers()
     };
     match replace_at(issuer()?.signer()) {

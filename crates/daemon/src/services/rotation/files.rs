@@ -16,6 +16,7 @@ use bascule_keyring::signer::ExternalKey;
 use bascule_model::id::ClusterId;
 use bascule_model::time::Millis;
 use bascule_model::uid::NodeId;
+use bascule_pki::authority::IssuedCert;
 use bascule_pki::link::LinkTls;
 use bascule_pki::peering::PeerTls;
 use bascule_pki::server::ServerTls;
@@ -93,6 +94,12 @@ impl RotatedFiles {
     pub(super) fn generate_root_key(&self) -> Result<(SecretBytes, Vec<u8>), Error> {
         let root = RootKeys::new(Secret::generate(&*self.env.entropy)?, Arc::clone(&self.env.entropy));
         Ok((root.text(), NodeKeys::new_generation(self.cluster, &root.active(), &*self.env.entropy)?))
+    }
+
+    /// See [`CertIssuer::next_operator`].
+    pub(super) fn next_operator(&self) -> Result<Option<IssuedCert>, Error> {
+        let (_lock, tls) = self.renewal.lock_files();
+        self.issuer(&tls)?.next_operator(&tls, self.cluster)
     }
 
     /// Changes the certificate directory and reloads both listeners.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bascule_model::id::ClusterId;
 use bascule_model::uid::NodeId;
-use bascule_pki::authority::{self, Authority, IssuedCert};
+use bascule_pki::authority::{self, Authority, IssuedCert, Leaf};
 use bascule_pki::link::LinkTls;
 use bascule_pki::revoked::{hex, normalize_serial};
 use bascule_pki::secret::PrivateKey;
@@ -68,7 +68,7 @@ impl CertIssuer<'_> {
         self.write(PEER_AUTHORITY, [certificate, peers.as_str()].concat(), 0o644)
     }
 
-    /// Activates the newest CA and replaces the node's certificates. Every member must trust that CA first.
+    /// Activates the newest CA and replaces the node and server certificates. Every member must trust that CA first.
     ///
     /// # Errors
     /// Fails with [`Error::File`], [`Error::Pki`] or [`Error::Entropy`].
@@ -78,26 +78,38 @@ impl CertIssuer<'_> {
         self.write_keys()?;
         self.renew_list()?;
         self.node(cluster, node, WriteMode::Replace)?;
-        if !tls.external_server {
-            self.reissue_server(tls)?;
-        }
-        if tls.keeps_operator_key() { self.reissue_operator(cluster) } else { Ok(()) }
+        if tls.external_server { Ok(()) } else { self.reissue_server(tls) }
     }
 
-    /// Replaces an operator certificate from an earlier CA, unless it is revoked or its key was moved away.
-    fn reissue_operator(&self, cluster: ClusterId) -> Result<(), Error> {
+    /// Signs a replacement for an operator certificate from an earlier CA, unless that is revoked or its key was moved
+    /// away. It changes no file.
+    ///
+    /// # Errors
+    /// Fails like [`CertIssuer::reissue`].
+    pub fn next_operator(&self, tls: &TlsConfig, cluster: ClusterId) -> Result<Option<IssuedCert>, Error> {
+        if !tls.keeps_operator_key() {
+            return Ok(None);
+        }
         let text = read_optional(&self.folder.join(OPERATOR))?;
         if text.is_empty() || !self.folder.join(OPERATOR_KEY).exists() {
-            return Ok(());
+            return Ok(None);
         }
         let issued = inventory::issuance(&text)?;
         let active = inventory::issuance(self.authority.certificate_pem())?.issuer;
         let revoked = revoke::read(&self.folder)?.map(|list| list.revoked).unwrap_or_default();
         let is_revoked = revoked.iter().any(|serial| normalize_serial(serial) == issued.serial);
         if is_revoked || issued.issuer == active || !authority::is_of_cluster(cluster, &issued.issuer) {
-            return Ok(());
+            return Ok(None);
         }
-        self.operator(SpiffeId::parse(&issued.identity)?, WriteMode::Replace)
+        self.sign(&Leaf::Client(SpiffeId::parse(&issued.identity)?)).map(Some)
+    }
+
+    /// Writes the result of [`CertIssuer::next_operator`].
+    ///
+    /// # Errors
+    /// Fails with [`Error::File`].
+    pub fn replace_operator(&self, next: IssuedCert) -> Result<(), Error> {
+        self.store(next, (OPERATOR, OPERATOR_KEY), WriteMode::Replace)
     }
 
     /// Trusts only the active CA for peers. Every member must have a certificate from it first.

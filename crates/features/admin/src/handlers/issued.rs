@@ -90,10 +90,7 @@ pub(super) fn deadline(view: &View) -> Option<Millis> {
 
 pub(super) fn exposed_keys(view: &View, keys: &KeySummary) -> Option<ExposedKeys> {
     let exposure = view.issued.state.exposure.as_ref()?;
-    let kept = view.issued.state.kept.iter().filter_map(|id| {
-        view.issued.certificates(Bytes::copy_from_slice(&id.to_be_bytes())).next().filter(|it| it.short_id() == *id)
-    });
-    let exposed = kept.filter(|it| state_of(view, keys, it) == CertificateState::Exposed);
+    let exposed = view.kept_certificates().filter(|it| state_of(view, keys, it) == CertificateState::Exposed);
     Some(ExposedKeys {
         exposure_time: Some(timestamp(Millis(exposure.since_ms))),
         retirement_time: Some(timestamp(Millis(exposure.deadline_ms))),
@@ -117,9 +114,11 @@ pub(super) fn removal_warnings(view: &View, keys: &KeySummary, permit: &Authoriz
     };
     let warning = |certificate: &IssuedCredential| {
         let (id, serial) = (node.0, hex(&certificate.serial));
-        let (effect, last_step) = match kept == Some(certificate) {
-            true => ("You are using it, so it stays valid", format!(", and run `bascule certificate revoke {serial}`")),
-            false => ("The removal ends it", String::new()),
+        let revoke = format!(", and run `bascule certificate revoke {serial}`");
+        let (effect, last_step) = match kept.filter(|kept| view.is_kept_with(kept, certificate)) {
+            Some(kept) if kept == certificate => ("You are using it, so it stays valid", revoke),
+            Some(_) => ("It replaces the one that you are using, so it stays valid", revoke),
+            None => ("The removal ends it", String::new()),
         };
         format!(
             "node {id} has the key of the operator certificate {serial}. {effect}: get another with `basculed issue \

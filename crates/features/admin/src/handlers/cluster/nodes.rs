@@ -187,7 +187,8 @@ impl Handlers {
         let (mut notes, mut kept_certificate) = (Vec::new(), 0);
         if state == NodeState::Leaving {
             self.check_removal(node, without_redundancy).await?;
-            let view = self.services.view_store.current();
+            // The caller's certificate may have been recorded a moment ago.
+            let view = self.services.view(false).await?;
             notes = issued::removal_warnings(&view, &self.services.key_status.summary(), &permit, node);
             kept_certificate = issued::kept_certificate(&view, &permit, node).map_or(0, |it| it.short_id());
         }
