@@ -31,7 +31,7 @@ mod block;
 mod build;
 mod bytecode;
 mod bytes;
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 mod containers;
 mod decimal;
 mod elements;
@@ -42,9 +42,11 @@ mod hash;
 mod leaves;
 mod lengths;
 mod marks;
+#[cfg(target_arch = "aarch64")]
+mod neon;
 #[cfg(target_arch = "x86_64")]
 mod nesting;
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 mod one_pass;
 mod order;
 mod part;
@@ -61,7 +63,7 @@ mod segment;
 mod selectivity;
 mod table;
 mod text;
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 mod wide;
 
 #[cfg(test)]
@@ -353,6 +355,8 @@ impl Matcher {
             SelectedKernel::Avx2(kernel) => kernel.object(scan, node),
             #[cfg(target_arch = "x86_64")]
             SelectedKernel::Avx512(reader) => reader.avx2().object(scan, node),
+            #[cfg(target_arch = "aarch64")]
+            SelectedKernel::Neon(_) => scan.object(node),
             SelectedKernel::Portable(_) => scan.object(node),
         }
     }

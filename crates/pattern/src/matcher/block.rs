@@ -5,6 +5,8 @@ use crate::matcher::avx2::Avx2;
 #[cfg(target_arch = "x86_64")]
 use crate::matcher::avx512::Avx512;
 use crate::matcher::bytes::ByteClasses;
+#[cfg(target_arch = "aarch64")]
+use crate::matcher::neon::Neon;
 
 /// Bytes that are read at once.
 pub const BLOCK_BYTES: usize = 64;
@@ -35,6 +37,8 @@ pub enum SelectedKernel {
     Avx2(Avx2),
     #[cfg(target_arch = "x86_64")]
     Avx512(Avx512),
+    #[cfg(target_arch = "aarch64")]
+    Neon(Neon),
     Portable(Portable),
 }
 
@@ -43,7 +47,9 @@ impl SelectedKernel {
     pub fn supported() -> impl Iterator<Item = Self> {
         #[cfg(target_arch = "x86_64")]
         let special = [Avx512::detect().map(Self::Avx512), Avx2::detect().map(Self::Avx2)];
-        #[cfg(not(target_arch = "x86_64"))]
+        #[cfg(target_arch = "aarch64")]
+        let special = [Neon::detect().map(Self::Neon)];
+        #[cfg(not(any(target_arch = "x86_64", target_arch = "aarch64")))]
         let special: [Option<Self>; 0] = [];
         special.into_iter().flatten().chain([Self::Portable(Portable)])
     }
@@ -55,6 +61,8 @@ impl SelectedKernel {
             Self::Avx2(_) => "AVX2",
             #[cfg(target_arch = "x86_64")]
             Self::Avx512(_) => "AVX-512",
+            #[cfg(target_arch = "aarch64")]
+            Self::Neon(_) => "NEON",
             Self::Portable(_) => "portable",
         }
     }
@@ -122,6 +130,14 @@ mod tests {
         #[cfg(target_arch = "x86_64")]
         if let Some(kernel) = Avx2::detect() {
             assert_eq!(kernel.bits(block), expected, "avx2, {block:?}");
+        }
+        #[cfg(target_arch = "aarch64")]
+        if let Some(kernel) = Neon::detect() {
+            assert_eq!(kernel.bits(block), expected, "neon, {block:?}");
+            for set in [expected[0], expected[1] ^ 0x0123_4567_89ab_cdef] {
+                let members = (0..64).fold(0, |all, at| all | (set >> (block[at] % 64) & 1) << at);
+                assert_eq!(kernel.in_set(block, set), members, "neon, {set:x}, {block:?}");
+            }
         }
     }
 

@@ -91,6 +91,11 @@ impl Marks {
                 Some(read) => Ok(read),
                 None => reader.avx2().read(text, around, bytes, outlines),
             },
+            #[cfg(target_arch = "aarch64")]
+            SelectedKernel::Neon(kernel) => match kernel.read_common(text, begins, outlines) {
+                Some(read) => Ok(read),
+                None => grammar::read(kernel, text, around, bytes, outlines),
+            },
             SelectedKernel::Portable(kernel) => grammar::read(kernel, text, around, bytes, outlines),
         }?;
         Ok(Outlines { blocks: &outlines[..blocks], slashed, keys_end })

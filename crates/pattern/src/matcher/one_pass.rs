@@ -1,23 +1,23 @@
-//! Validates common JSON with AVX2, in one pass. It turns four blocks at a time into bit masks, checks those against
+//! Validates common JSON with AVX2 or NEON, in one pass. It turns four blocks at a time into bit masks, checks those against
 //! each other, and hands the brackets to `containers`.
 //!
 //! This reader only accepts. It leaves invalid text, exponents, deep nesting and text after the object to `grammar`,
 //! which is also its portable twin.
 
-use crate::matcher::avx2::Avx2;
 use crate::matcher::block::{BLOCK_BYTES, Block};
 use crate::matcher::bytes::StringState;
 use crate::matcher::containers::{BracketMasks, Containers};
 use crate::matcher::grammar::{self, TextSummary};
 use crate::matcher::marks::Outline;
 use crate::matcher::text;
-use crate::matcher::wide::{WIDE_BYTES, Wide};
+use crate::matcher::wide::{WIDE_BYTES, Wide, WideKernel};
 
 /// Writes one outline per block, or returns `None` unless the text is certainly valid. The outlines omit keys whose
 /// first byte, modulo 64, is not in the bit set `begins`.
 #[inline(never)]
-#[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
-pub fn read(kernel: Avx2, text: &[u8], begins: u64, outlines: &mut [Outline]) -> Option<TextSummary> {
+#[cfg_attr(target_arch = "x86_64", target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt"))]
+#[cfg_attr(target_arch = "aarch64", target_feature(enable = "neon"))]
+pub fn read(kernel: WideKernel, text: &[u8], begins: u64, outlines: &mut [Outline]) -> Option<TextSummary> {
     let (whole, rest) = text.as_chunks::<WIDE_BYTES>();
     let mut padded = [b' '; WIDE_BYTES];
     padded[..rest.len()].copy_from_slice(rest);
@@ -111,7 +111,7 @@ impl Characters {
 
 /// What is carried from four blocks to the next.
 struct Reader<'t> {
-    kernel: Avx2,
+    kernel: WideKernel,
     text: &'t [u8],
     strings: StringState,
     slashed: bool,
@@ -136,7 +136,7 @@ struct Reader<'t> {
 
 impl<'t> Reader<'t> {
     #[inline(always)]
-    fn new(kernel: Avx2, text: &'t [u8]) -> Self {
+    fn new(kernel: WideKernel, text: &'t [u8]) -> Self {
         let none = Wide::new(kernel, [0; 4]);
         Self {
             kernel,
@@ -169,7 +169,8 @@ impl<'t> Reader<'t> {
 
     /// Checks the `bytes` at position `base`.
     #[inline(never)]
-    #[target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt")]
+    #[cfg_attr(target_arch = "x86_64", target_feature(enable = "avx2,pclmulqdq,bmi1,bmi2,lzcnt,popcnt"))]
+    #[cfg_attr(target_arch = "aarch64", target_feature(enable = "neon"))]
     fn next(&mut self, bytes: &[u8; WIDE_BYTES], base: usize) -> Structure {
         let all = Wide::new(self.kernel, [!0; 4]);
         let is = Characters::of(all, Wide::bits_of(self.kernel, bytes));

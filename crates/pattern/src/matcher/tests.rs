@@ -4,7 +4,7 @@ mod generate;
 mod objects;
 mod offsets;
 mod related;
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 mod tokens;
 
 use generate::PatternRng;

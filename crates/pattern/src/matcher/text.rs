@@ -123,7 +123,7 @@ fn unit_pair<'t>(text: &'t [u8], out: &mut Vec<u8>) -> &'t [u8] {
 }
 
 /// If `text` starts with `true`, `false` or `null`, returns the byte after that word.
-#[cfg(target_arch = "x86_64")]
+#[cfg(any(target_arch = "x86_64", target_arch = "aarch64"))]
 #[inline(always)]
 pub fn after_literal(text: &[u8]) -> Option<u8> {
     match text {

@@ -3,9 +3,10 @@
 
 use super::*;
 
-use crate::matcher::avx2::Avx2;
+#[cfg(target_arch = "x86_64")]
 use crate::matcher::avx512::Avx512;
 use crate::matcher::marks::{Blocks, Outline};
+use crate::matcher::wide::WideKernel;
 
 /// Returns whether it accepts a text.
 type Reader<'a> = &'a mut dyn FnMut(&[u8], &mut [Outline]) -> bool;
@@ -20,11 +21,12 @@ macro_rules! for_both_readers {
             }
 
             #[test]
-            fn avx2() {
-                let Some(kernel) = Avx2::detect() else { return skip("avx2", "the CPU has no AVX2") };
+            fn one_pass() {
+                let Some(kernel) = WideKernel::detect() else { return skip("one_pass", "the CPU has no AVX2 or NEON") };
                 $test(&mut |text, outlines| kernel.read_common(text, !0, outlines).is_some());
             }
 
+            #[cfg(target_arch = "x86_64")]
             #[test]
             fn avx512() {
                 let Some(reader) = Avx512::detect() else { return skip("avx512", "the CPU has no AVX-512 VBMI2") };
