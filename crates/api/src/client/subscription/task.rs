@@ -71,6 +71,8 @@ impl Shared {
             () = self.run_calls() => {}
             () = dropped => {}
         }
+        // Messages can outlive the subscription. They must not keep its connection open, with credentials that may be old.
+        self.receipts.nodes.leave();
     }
 
     async fn until(&self, is_met: fn(&SubscriptionBuffer) -> bool) {
