@@ -122,7 +122,11 @@ def test_targets_in_aws_are_recorded(daemon, emulator):
     targets = [
         {"Id": "function", "Arn": f"arn:aws:lambda:{at}:function:f", "InputPath": "$.detail"},
         {"Id": "topic", "Arn": "arn:aws:sns:us-west-2:444455556666:t"},
-        {"Id": "fifo", "Arn": f"arn:aws:sqs:{at}:q.fifo", "SqsParameters": {"MessageGroupId": "$.detail.k"}},
+        {
+            "Id": "fifo",
+            "Arn": "arn:aws:sqs:us-west-2:444455556666:q.fifo",
+            "SqsParameters": {"MessageGroupId": "$.detail.k"},
+        },
         {
             "Id": "stream",
             "Arn": f"arn:aws:kinesis:{at}:stream/s",

@@ -1,6 +1,6 @@
 //! Credentials that only `basculed dev` accepts: its administrator key and the keys of test accounts.
 //!
-//! The emulator accepts made-up credentials whatever time their signature has, and refuses requests from web pages. Its
+//! The emulator accepts made-up credentials with any signature or none, and refuses requests from web pages. Its
 //! AWS port serves both plain HTTP and HTTPS, and its other listeners stay on loopback. It calls `http://` receivers on
 //! loopback and in `10.0.0.0/8`, `172.16.0.0/12`, `192.168.0.0/16` and `fd80::/9`.
 //!
@@ -8,6 +8,8 @@
 //! Out: the administrator of the requested account.
 //! Never: in use on a production node.
 
+pub(crate) mod claim;
+pub(crate) mod fire;
 pub(crate) mod made_up;
 pub(crate) mod recorded;
 pub(crate) mod region;
@@ -16,7 +18,7 @@ pub(crate) mod reset;
 use std::sync::Arc;
 use std::time::Duration;
 
-use http::header::{ACCEPT_LANGUAGE, ORIGIN};
+use http::header::{ACCEPT_LANGUAGE, AUTHORIZATION, ORIGIN};
 
 use bascule_api::iam::v1::{CreateAccountRequest, DescribeAccountRequest};
 use bascule_api::status::Refusal;
@@ -63,14 +65,14 @@ impl DevAccess {
         client: &ClientInfo,
         signature: &Signature<'_>,
     ) -> Result<SignedCaller, Refusal> {
-        if self.emulator.is_none() && !signature.verify(self.secret.reveal()) {
+        if !signature.verify(self.secret.reveal()) {
             return Err(invalid_credentials());
         }
         self.administrator_of(api, client, AccountId::parse(signature.key_id).ok()).await
     }
 
     /// The administrator of an account, which is created on first use. `None` means the cluster's account.
-    async fn administrator_of(
+    pub(crate) async fn administrator_of(
         &self,
         api: &Arc<SignedApi>,
         client: &ClientInfo,
@@ -104,4 +106,11 @@ pub(crate) fn may_be_from_web_page(request: &Request) -> bool {
     let name = host.split(':').next().unwrap_or_default();
     let is_nobodys = host.starts_with('[') || !name.contains('.') || name.parse::<std::net::Ipv4Addr>().is_ok();
     request.headers.contains_key(ORIGIN) || (!is_nobodys && request.headers.contains_key(ACCEPT_LANGUAGE))
+}
+
+/// A page can make a browser send a request without `Origin`, as for an image or a redirect, but never one with `Authorization`.
+pub(crate) fn may_be_unsigned_from_web_page(request: &Request) -> bool {
+    let is_browser = request.header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"))
+        && request.headers.contains_key(ACCEPT_LANGUAGE);
+    is_browser && !request.headers.contains_key(AUTHORIZATION)
 }

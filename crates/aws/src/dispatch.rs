@@ -20,7 +20,8 @@ use bascule_model::name::AccountId;
 use bascule_view::store::ViewStore;
 
 use crate::EndpointOptions;
-use crate::dev::{DevAccess, HEALTH_PATH, may_be_from_web_page, recorded, reset};
+use crate::dev::claim::Claim;
+use crate::dev::{DevAccess, HEALTH_PATH, fire, may_be_from_web_page, may_be_unsigned_from_web_page, recorded, reset};
 use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
 use crate::memory::{MemoryBudget, Owner, Reservation};
@@ -202,9 +203,15 @@ impl Endpoint {
         (account, self.auditor.sharing_accounts())
     }
 
+    fn emulator(&self) -> Option<&DevAccess> {
+        self.dev.as_ref().filter(|dev| dev.emulator.is_some())
+    }
+
     /// Whether the request names credentials that exist, so that its body is worth keeping.
     pub(crate) fn may_authenticate(&self, client: &ClientInfo, request: &Request) -> bool {
-        let Some((key_id, token)) = sigv4::credentials(request) else { return client.has_certificate() };
+        let Some((key_id, token)) = sigv4::credentials(request) else {
+            return client.has_certificate() || self.emulator().is_some();
+        };
         self.dev.as_ref().is_some_and(|dev| dev.handles(key_id)) || self.api.knows(key_id, token)
     }
 
@@ -256,16 +263,19 @@ impl Endpoint {
             return Err(AwsError::new(405, "MethodNotAllowed", "The HTTP method is not supported. Use POST."));
         }
         let base_url = base_url(client, request)?;
-        if self.dev.as_ref().is_some_and(|dev| dev.emulator.is_some()) && may_be_from_web_page(request) {
-            return Err(AwsError::new(403, "AccessDenied", "The emulator takes no requests from web pages."));
+        if self.emulator().is_some() && may_be_from_web_page(request) {
+            return Err(from_web_page());
         }
         if request.path == reset::PATH {
-            let result = Box::pin(reset::handle(self.dev.as_ref(), &self.api, client, request)).await?;
+            let result = Box::pin(reset::handle(self.dev.as_ref(), (&self.api, &self.views), client, request)).await?;
             return Ok((None, Ok(result)));
         }
-        if let Some(dev) = self.dev.as_ref().filter(|dev| dev.emulator.is_some() && request.path == HEALTH_PATH) {
+        if let Some(dev) = self.emulator().filter(|_| request.path == HEALTH_PATH) {
             self.api.impersonate_user(client, dev.administrator)?;
             return Ok((None, Ok(respond("application/json", "{}\n"))));
+        }
+        if request.path == fire::PATH {
+            return Ok((None, Ok(Box::pin(fire::handle(self.emulator(), &self.api, request)).await?)));
         }
         if request.path == recorded::PATH {
             return Ok((None, Ok(recorded::handle(&self.api)?)));
@@ -278,9 +288,14 @@ impl Endpoint {
             let result = Box::pin(role_certificate::handle(&self.web_identities, &self.api, client, request)).await?;
             return Ok((Some(AwsService::Sts), Ok(result)));
         }
-        let (service, caller) = match request.headers.contains_key(AUTHORIZATION) {
-            true => self.authenticate_signature(client, request).await?,
-            false => self.authenticate_certificate(client, request)?,
+        let made_up = match self.emulator() {
+            Some(dev) => Box::pin(self.authenticate_made_up(dev, client, request)).await?,
+            None => None,
+        };
+        let (service, caller) = match made_up {
+            Some(accepted) => accepted,
+            None if request.headers.contains_key(AUTHORIZATION) => self.authenticate_signature(client, request).await?,
+            None => self.authenticate_certificate(client, request)?,
         };
         let (account, accounts) = self.owner(caller.scope().account());
         authentication.set_caller(client, account, accounts)?;
@@ -305,6 +320,33 @@ impl Endpoint {
         Ok((Some(service), result))
     }
 
+    /// Accepts a request to the emulator unless it has an issued key or a certificate, which are checked as anywhere.
+    async fn authenticate_made_up(
+        &self,
+        dev: &DevAccess,
+        client: &ClientInfo,
+        request: &Request,
+    ) -> Result<Option<(AwsService, SignedCaller)>, AwsError> {
+        if may_be_unsigned_from_web_page(request) {
+            return Err(from_web_page());
+        }
+        let claim = Claim::of(request);
+        if claim.key_id.is_empty() && client.has_certificate() {
+            return Ok(None);
+        }
+        let service = match claim.service.as_str() {
+            "" => AwsService::addressed(request).ok_or_else(no_operation)?,
+            name => AwsService::signed(request, name)?,
+        };
+        if let Some(region) = dev.emulator.as_ref().filter(|_| !matches!(service, AwsService::Iam | AwsService::Sts)) {
+            region.follow(&self.views, &claim.region).await?;
+        }
+        if !dev.handles(&claim.key_id) {
+            return Ok(None);
+        }
+        Ok(Some((service, dev.administrator_of(&self.api, client, AccountId::parse(&claim.key_id).ok()).await?)))
+    }
+
     async fn authenticate_signature(
         &self,
         client: &ClientInfo,
@@ -313,18 +355,7 @@ impl Endpoint {
         let (signature, now) = (Signature::parse(request)?, self.clock.wall());
         let service = AwsService::signed(request, signature.service)?;
         let Signature { key_id, session_token, .. } = signature;
-        if let Some((dev, region)) = self.dev.as_ref().and_then(|dev| Some((dev, dev.emulator.as_ref()?))) {
-            if !signature.is_for_global_service() {
-                Box::pin(region.follow(&self.views, signature.region)).await?;
-            }
-            // Tests also set their clocks, and nothing is verified that a repeated request could misuse.
-            if dev.handles(key_id) {
-                return Ok((service, Box::pin(dev.authenticate(&self.api, client, &signature)).await?));
-            }
-            signature.check_scope(signature.region, now)?;
-        } else {
-            signature.check_scope(&self.region, now)?;
-        }
+        signature.check_scope(if self.emulator().is_some() { signature.region } else { &self.region }, now)?;
         // The key may have been created while the body was being discarded.
         let verify = |secret: &str| signature.verify(secret) && request.discarded_body.is_none();
         let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
@@ -382,6 +413,16 @@ impl Endpoint {
         }
         response
     }
+}
+
+fn from_web_page() -> AwsError {
+    AwsError::new(403, "AccessDenied", "The emulator takes no requests from web pages.")
+}
+
+fn no_operation() -> AwsError {
+    let message =
+        "The request names no operation of this endpoint. Send the header X-Amz-Target or the parameter Action.";
+    AwsError::new(400, "UnknownOperationException", message).with_query_code("MissingAction")
 }
 
 fn base_url(client: &ClientInfo, request: &Request) -> Result<String, AwsError> {

@@ -57,15 +57,16 @@ fn decode(encoded: &[u8]) -> Result<String, Refusal> {
     String::from_utf8(percent_decode(&spaced).collect()).map_err(|_| malformed("a parameter is not valid UTF-8"))
 }
 
-/// Decodes the names and values of a form or a query string.
+/// Decodes the names and values of a form or a query string, except those that carry the signature of a presigned URL.
 fn pairs(form: &[u8]) -> impl Iterator<Item = Result<(String, String), Refusal>> {
-    form.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()).enumerate().map(|(index, pair)| {
+    let all = form.split(|&byte| byte == b'&').filter(|pair| !pair.is_empty()).enumerate().map(|(index, pair)| {
         if index >= PARAMETERS_LIMIT_COUNT {
             return Err(malformed(&format!("it has more than {PARAMETERS_LIMIT_COUNT} parameters")));
         }
         let mut halves = pair.splitn(2, |&byte| byte == b'=');
         Ok((decode(halves.next().unwrap_or_default())?, decode(halves.next().unwrap_or_default())?))
-    })
+    });
+    all.filter(|pair| !pair.as_ref().is_ok_and(|(name, _)| name.starts_with("X-Amz-")))
 }
 
 fn insert(mut members: &mut Map<String, Value>, name: &str, value: String) -> Result<(), Refusal> {
@@ -109,10 +110,7 @@ impl Params {
         let mut members = Map::new();
         for pair in pairs(form) {
             let (name, value) = pair?;
-            // These carry the signature of a presigned URL.
-            if !name.starts_with("X-Amz-") {
-                insert(&mut members, &name, value)?;
-            }
+            insert(&mut members, &name, value)?;
         }
         Ok(Self { members })
     }

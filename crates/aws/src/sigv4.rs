@@ -92,7 +92,7 @@ impl<'a> Signature<'a> {
     }
 
     /// Whether the service has no resources in a region.
-    pub(crate) fn is_for_global_service(&self) -> bool {
+    fn is_for_global_service(&self) -> bool {
         matches!(self.service, "iam" | "sts")
     }
 

@@ -259,8 +259,9 @@ pub struct Dev {
     /// gRPC port is changed].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub aws: Option<SocketAddr>,
-    /// Stand in for AWS in tests, without protection: accept plain HTTP, made-up credentials and roles, any region, and
-    /// `POST /_bascule/reset`. `--aws` may then be any address, and whoever reaches it is the administrator.
+    /// Stand in for AWS in tests, without protection: accept plain HTTP, unsigned calls, made-up credentials and roles,
+    /// any region, and `POST` to `/_bascule/reset` and `/_bascule/fire`. `--aws` may then be any address, and whoever
+    /// reaches it is the administrator.
     ///
     /// The AWS port also serves HTTPS, and refuses requests from web pages. The other listeners stay on loopback.
     /// `AssumeRole` for a made-up role returns the administrator's credentials. Callers in other regions share the

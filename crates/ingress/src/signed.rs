@@ -5,12 +5,14 @@
 //! Never: an error that reveals whether a key exists.
 
 mod browser;
+mod emulator;
 mod for_rule;
 mod logouts;
 mod role_certificate;
 mod temporary;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use bascule_api::reasons::Reason;
@@ -47,6 +49,8 @@ pub struct SignedApi {
     sessions: sessions::Handlers,
     stack: Arc<Stack>,
     services: Services,
+    /// Only the emulator uses it.
+    last_fired_ms: AtomicU64,
 }
 
 impl SignedApi {
@@ -58,6 +62,7 @@ impl SignedApi {
             sessions: sessions::Handlers::new(stack, services),
             stack: Arc::clone(stack),
             services: services.clone(),
+            last_fired_ms: AtomicU64::new(0),
         })
     }
 

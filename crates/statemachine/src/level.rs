@@ -99,6 +99,8 @@ pub enum Feature {
     DirectSends,
     /// Elections during a leader's lease. An older build that won one would not wait for the end of that lease.
     EarlyElections,
+    /// The emulator's reset replaces the default bus.
+    EmulatorReset,
     /// Error texts hold what they quote under the key of their event. Older builds would show the ciphertext.
     EncryptedQuotations,
     /// Customer-managed keys, key files, and the replacement of data keys.
@@ -326,7 +328,7 @@ impl Feature {
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,
-            Self::HandlerErrors | Self::Pipes | Self::Signers => 4,
+            Self::EmulatorReset | Self::HandlerErrors | Self::Pipes | Self::Signers => 4,
             Self::Unassigned => HIGHEST + 1,
         }
     }

@@ -46,9 +46,7 @@ impl Recorder {
 
     /// Forgets all deliveries.
     pub fn clear(&self) {
-        let mut records = self.0.lock();
-        records.kept.clear();
-        records.bytes = 0;
+        *self.0.lock() = Records::default();
     }
 
     fn add(&self, bus: Uid, mut delivery: RecordedDelivery) {

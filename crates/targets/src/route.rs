@@ -34,8 +34,10 @@ pub fn resolve(view: &View, account: AccountId, arn: &Arn, stored: Option<&Targe
     let is_here = view.account_here(arn).is_some_and(|owner| owner == account || view.iam.account(owner).is_some());
     // Earlier releases had no FIFO queues, so the ARN of a missing one keeps any other meaning that it has.
     let is_missing_fifo = matches!(arn.queue_name(), Ok(Some(name)) if name.is_fifo()) && view.queue_of(arn).is_none();
+    // The emulator creates accounts on first use.
+    let may_be_here = is_here || (is_emulator && view.account_here(arn).is_some());
     let can_be_built_in = kinds::checked(arn, Route::Local).is_ok()
-        && (!is_missing_fifo || (is_here && claim.is_none() && !is_emulator && view.has(Feature::Ordering)));
+        && (!is_missing_fifo || (may_be_here && claim.is_none() && view.has(Feature::Ordering)));
     let owner = view.account_here(arn).filter(|_| can_be_built_in);
     let is_built_in = is_here && can_be_built_in;
     let is_linked = can_be_forwarder(view, arn) && view.link(arn.region()).is_some();
@@ -90,6 +92,8 @@ pub fn unreachable(view: &View, arn: &Arn) -> Fault {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use bascule_model::name::TargetId;
     use bascule_model::uid::{ControlIndex, Uid};
     use bascule_statemachine::codec::control::Auth;
@@ -153,6 +157,15 @@ mod tests {
                 route(&of_another_account, &arn, None, true),
             ];
             assert_eq!(found, expected, "{arn}");
+        }
+    }
+
+    #[test]
+    fn the_emulator_expects_a_missing_fifo_queue_of_its_region_to_be_created() {
+        let mut view = view(22, FAR, &[]);
+        Arc::make_mut(view.cluster.as_mut().unwrap()).level = Feature::Ordering.level();
+        for (place, expected) in [(OWN, Route::Local), (OUTSIDE, Route::Local), (FAR, Route::Recorded)] {
+            assert_eq!(route(&view, &format!("sqs:{place}:q.fifo"), None, true), Some(expected), "{place}");
         }
     }
 

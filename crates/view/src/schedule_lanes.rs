@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use bascule_model::arn::Arn;
-use bascule_model::name::{AccountId, RuleName};
+use bascule_model::name::{AccountId, BusName, RuleName};
 use bascule_model::time::Millis;
 use bascule_model::uid::{ControlIndex, Uid};
 use bascule_statemachine::codec;
@@ -52,9 +52,13 @@ impl View {
     }
 
     /// Returns when a group of schedules was created. Earlier runs belong to a deleted group of the same name. It is zero
-    /// for a group that does not exist, and for the default group, which is never deleted.
+    /// for a group that does not exist, and for the default group, which is never deleted. In the emulator, the default
+    /// group begins with the last reset, as the default bus does.
     #[must_use]
     pub fn schedule_group_created(&self, account: AccountId, group: &str) -> Millis {
+        if self.is_emulator && group == DEFAULT_GROUP {
+            return self.bus(account, BusName::DEFAULT).map_or(Millis(0), |bus| bus.created);
+        }
         self.resource(GROUP_KIND, account, group).filter(|_| group != DEFAULT_GROUP).map_or(Millis(0), |it| it.created)
     }
 

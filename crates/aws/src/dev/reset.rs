@@ -1,18 +1,19 @@
-//! The emulator's reset call, which deletes the resources of all accounts through the normal API.
+//! The emulator's reset call, which deletes the resources of all accounts and replaces their default buses.
 
 use std::sync::Arc;
 
 use http::Method;
 
+use bascule_api::admin::v1 as admin;
 use bascule_api::iam::v1 as iam;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
-use bascule_model::name::BusName;
 use bascule_model::policy::PolicyKind;
 use bascule_oidc::PROVIDER_KIND;
+use bascule_view::store::ViewStore;
 use bascule_view::{Bus, View};
 
 use crate::dev::{ACCOUNT_ROLE, DEADLINE, DevAccess};
@@ -30,7 +31,7 @@ macro_rules! call {
 
 pub(crate) async fn handle(
     dev: Option<&DevAccess>,
-    api: &Arc<SignedApi>,
+    (api, views): (&Arc<SignedApi>, &ViewStore),
     client: &ClientInfo,
     request: &Request,
 ) -> Result<Response, AwsError> {
@@ -45,6 +46,11 @@ pub(crate) async fn handle(
         return Err(AwsError::new(403, "AccessDenied", "Reset must be a POST request."));
     }
     let view = api.view()?;
+    if !api.can_replace_default_bus() {
+        // The folder is from an earlier release. Replacing a bus needs the feature level of this one.
+        let administrator = dev.administrator_of(api, client, None).await?;
+        administrator.call(admin::FinishUpgradeRequest::default(), DEADLINE).await?;
+    }
     let open: Vec<_> = view.iam.accounts().filter(|account| !account.closed).map(|account| account.id).collect();
     let mut administrators = Vec::new();
     for account in open {
@@ -64,7 +70,7 @@ pub(crate) async fn handle(
         delete_log_settings(caller, &view).await?;
         delete_users_of_buses(caller, &view).await?;
         for bus in view.buses(caller.scope().account()).collect::<Vec<_>>() {
-            reset_bus(caller, bus).await?;
+            reset_bus(api, caller, bus).await?;
         }
     }
     let management = view.iam.organization().map(|organization| organization.management);
@@ -79,6 +85,9 @@ pub(crate) async fn handle(
     }
     if let Some(recorder) = api.recorder() {
         recorder.clear();
+    }
+    if let Some(region) = &dev.emulator {
+        region.follow(views, &region.first).await?;
     }
     tracing::info!("emulator reset");
     Ok(respond("application/json", "{}\n"))
@@ -204,7 +213,7 @@ async fn delete_event_sources(caller: &SignedCaller) -> Result<(), Refusal> {
     }
 }
 
-async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
+async fn reset_bus(api: &SignedApi, caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
     let name = || bus.name.to_string();
     // The policy goes first, because it may deny the other calls.
     if bus.policy.is_some() {
@@ -220,29 +229,10 @@ async fn reset_bus(caller: &SignedCaller, bus: &Bus) -> Result<(), Refusal> {
         }
         call!(caller, v1::DeleteRuleRequest { event_bus_name: name(), name: rule_name() });
     }
-    if name() != BusName::DEFAULT {
-        call!(caller, v1::DeleteEventBusRequest { name: name() });
-        return Ok(());
+    if bus.name.is_default() {
+        return api.replace_default_bus(bus.account).await;
     }
-    if !bus.tags.is_empty() {
-        let arn = bascule_model::arn::Arn::bus(caller.scope(), &bus.name).to_string();
-        call!(caller, v1::UntagResourceRequest { resource_arn: arn, tag_keys: bus.tags.keys().cloned().collect() });
-    }
-    let no_log = v1::LogConfig { destinations: vec![v1::LogDestination::LogGroup.into()], ..Default::default() };
-    call!(caller, v1::UpdateEventBusRequest { log_config: Some(no_log) });
-    call!(caller, v1::UpdateEventBusRequest { kms_key_identifier: Some(String::new()) });
-    call!(caller, v1::UpdateEventBusRequest { audit_full_events: Some(false), region_only: Some(false) });
-    call!(
-        caller,
-        v1::UpdateEventBusRequest {
-            store_uncompressed: Some(false),
-            ordering_key_path: Some(String::new()),
-            client_token_path: Some(String::new()),
-            deduplication_seconds: Some(0)
-        }
-    );
-    let no_queue = Some(v1::DeadLetterConfig::default());
-    call!(caller, v1::UpdateEventBusRequest { description: Some(String::new()), dead_letter_config: no_queue });
+    call!(caller, v1::DeleteEventBusRequest { name: name() });
     Ok(())
 }
 

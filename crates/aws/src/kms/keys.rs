@@ -106,7 +106,9 @@ pub(super) async fn list(mut call: Call<'_>) -> Output {
     let page_token = params.text_or_empty("Marker")?;
     params.finish()?;
     let response = context.call(v1::ListEncryptionKeysRequest { page_size, page_token, ..Default::default() }).await?;
-    let existing = response.encryption_keys.iter().filter(|key| key.state() != KeyState::Destroyed);
+    // The keys that the emulator's reset destroys would otherwise be listed in the next test.
+    let is_gone = |state| state == KeyState::Destroyed || (state == KeyState::Destroying && context.emulator.is_some());
+    let existing = response.encryption_keys.iter().filter(|key| !is_gone(key.state()));
     let items = existing.map(|key| json!({ "KeyId": key.name, "KeyArn": key.arn })).collect();
     Ok(page("Keys", items, &response.next_page_token))
 }

@@ -165,6 +165,12 @@ pub enum Error {
         /// The data folder.
         folder: PathBuf,
     },
+    /// The emulator was given the data of a node that `dev` did not create.
+    #[error("`{}` has the data of a production node, which the emulator would serve without authentication", folder.display())]
+    ProductionFolder {
+        /// The folder.
+        folder: PathBuf,
+    },
     /// `dev` was given a non-loopback listen address.
     #[error("`{address}` is not a loopback address: `basculed dev` listens only on loopback")]
     NotLoopback {
@@ -441,6 +447,7 @@ impl Error {
             | Self::NewerLevel { .. }
             | Self::IdentityMismatch { .. }
             | Self::NotLoopback { .. }
+            | Self::ProductionFolder { .. }
             | Self::LogFileRefused { .. }
             | Self::LogFolderInside { .. }
             | Self::Keys(_)

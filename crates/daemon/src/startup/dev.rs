@@ -40,6 +40,8 @@ const PKI: &str = "pki";
 const CONTEXT: &str = "context.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
+/// An empty file that is written before anything else, so that even an interrupted first start leaves it.
+const DEV_MARKER: &str = "development";
 const DEFAULT_REGION: &str = "us-east-1";
 const LOOPBACK: &str = "127.0.0.0/8 account=*,::1/128 account=*";
 /// Also the networks of containers. The metadata services of clouds lie outside these.
@@ -73,7 +75,7 @@ pub struct DevOptions {
 /// Runs a development node until it is stopped.
 ///
 /// # Errors
-/// Fails like [`run::run`], or with [`Error::NotLoopback`].
+/// Fails like [`run::run`], or with [`Error::NotLoopback`] or [`Error::ProductionFolder`].
 pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault: InjectedFault) -> Result<(), Error> {
     let home = match &options.folder {
         Some(folder) => {
@@ -95,6 +97,12 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
             return Err(Error::NotLoopback { address });
         }
     }
+    if !is_production(&home.path) {
+        let marker = home.path.join(DEV_MARKER);
+        fs::write(&marker, "").map_err(file("written", &marker))?;
+    } else if options.emulator {
+        return Err(Error::ProductionFolder { folder: home.path.clone() });
+    }
     let restored = file_copies::restore(&settings.node.data);
     let folder = open(&settings)?;
     let secret = aws_env::secret(&home.path)?;
@@ -114,6 +122,14 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
         injected_fault,
         bound: Some(bound),
     })
+}
+
+/// Whether the folder has a node's data that `dev` did not create. Earlier releases wrote no [`DEV_MARKER`], but only `dev`
+/// issues a certificate for receivers.
+fn is_production(home: &Path) -> bool {
+    let has_data = fs::read_dir(home.join(DATA)).is_ok_and(|mut entries| entries.next().is_some());
+    let is_of_dev = home.join(DEV_MARKER).exists() || home.join(PKI).join(RECEIVER).exists();
+    (has_data && !is_of_dev) || home.join(data_dir::IDENTITY).exists()
 }
 
 /// Takes the usual port only next to the default gRPC port, so that several nodes can run without more flags.

@@ -85,6 +85,7 @@ fn check_create(_: &Authorized, request: CreateEventBusRequest) -> Result<BusCha
         deduplication_seconds: request.deduplication_seconds,
         log,
         consent: name.is_partner().then(Consent::default),
+        replaces_existing: false,
     };
     Ok(BusChange {
         kind,

@@ -56,8 +56,11 @@ pub async fn serve(options: ListenerOptions, handler: HttpHandler, allows_plain:
             };
             let mut first = [TLS_HANDSHAKE];
             if allows_plain {
-                // A failure shows again in the handshake.
-                drop(authentication.unless_evicted(Box::pin(tokio::time::timeout(limit, tcp.peek(&mut first)))).await?);
+                let peek = Box::pin(tokio::time::timeout(limit, tcp.peek(&mut first)));
+                // Starting a handshake instead would answer a late plain request with a TLS alert.
+                let Ok(Ok(1)) = authentication.unless_evicted(peek).await? else {
+                    return Err("the client sent nothing".to_owned());
+                };
             }
             if first != [TLS_HANDSHAKE] {
                 return Ok(Established::without_tls(move |client| serve(Box::new(tcp), client)));

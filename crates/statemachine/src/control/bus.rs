@@ -14,8 +14,10 @@ use crate::level::Feature;
 use crate::table_ids::Table;
 
 pub(super) fn create(ctx: &mut CommandContext<'_, '_>, bus: &wire::Bus) -> Result<CommandSuccess, CommandAbort> {
-    if ctx.get::<BusRow>(&named_key(Table::Buses, ctx.account, &bus.name))?.is_some() {
-        return Err(Fault::already_exists(Kind::Bus, &bus.name).into());
+    match ctx.get::<BusRow>(&named_key(Table::Buses, ctx.account, &bus.name))? {
+        Some(old) if bus.replaces_existing => remove(ctx, &old)?,
+        Some(_) => return Err(Fault::already_exists(Kind::Bus, &bus.name).into()),
+        None => {}
     }
     let max = ctx.quotas().account_buses;
     check_quota("event buses per account", ctx.counts().buses, max)?;
@@ -119,15 +121,21 @@ pub(super) fn delete(ctx: &mut CommandContext<'_, '_>, name: &str) -> Result<Com
         return Ok(CommandSuccess::default());
     };
     ctx.check_unchanged(Kind::Bus, name, row.changed_at)?;
+    remove(ctx, &row)?;
+    Ok(CommandSuccess::for_uid(row.uid))
+}
+
+fn remove(ctx: &mut CommandContext<'_, '_>, row: &BusRow) -> Result<(), CommandAbort> {
+    let name = &row.name;
     if row.rules > 0 {
         return Err(ctx.invalid_state(Kind::Bus, name, RefusalCode::BusHasRules, &[]).into());
     }
     if let Some(user) = resource::user_of(ctx, row.uid)? {
         return Err(ctx.invalid_state(Kind::Bus, name, RefusalCode::BusInUse, &[&user.kind, &user.name]).into());
     }
-    event_source::release(ctx, &row)?;
-    ctx.delete(&row, Kind::Bus, row.uid);
+    event_source::release(ctx, row)?;
+    ctx.delete(row, Kind::Bus, row.uid);
     ctx.counts().buses -= 1;
     ctx.add_tombstone(DeletedKind::Bus, row.uid, name);
-    Ok(CommandSuccess::for_uid(row.uid))
+    Ok(())
 }

@@ -4,6 +4,7 @@ mod audit_anchors;
 mod certificates;
 mod codec_refusals;
 mod commands;
+mod default_bus;
 mod epochs;
 mod event_sources;
 mod growth;

@@ -47,6 +47,7 @@ levels! {
         name, description, key_identifier, dead_letter, data_key, tags, audit_full_events: AuditRecords,
         region_only: Regions, log: DeliveryLog, consent: Partners, store_uncompressed: SharedBodies,
         ordering_key_path: Ordering, client_token_path: Ordering, deduplication_seconds: Ordering,
+        replaces_existing: EmulatorReset,
     };
     struct UpdateBus: Base {
         name, description, key_identifier, dead_letter, data_key, audit_full_events: AuditRecords, region_only: Regions,

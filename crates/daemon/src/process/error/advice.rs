@@ -38,6 +38,7 @@ impl Error {
                 "Use 127.0.0.1 or [::1], or set up a node for remote clients with `basculed init`. For tests, \
                  `--emulator` lets `--aws` be any address"
             }
+            Self::ProductionFolder { .. } => "Give `--data` an empty folder, or one that `basculed dev` has created",
             Self::LogFileRefused { .. } | Self::LogFolderInside { .. } => "Choose another path outside the data folder",
             Self::Keys(_) => {
                 "Check that `keys.root` points to this cluster's root key, and that the daemon's user can read it, \

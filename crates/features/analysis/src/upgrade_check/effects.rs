@@ -148,6 +148,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             "Check that those events have a different value at the bus's token path, or none.",
         )],
     ),
+    (Feature::EmulatorReset, NOT_VISIBLE),
     (
         Feature::FifoGroups,
         &[behavior(

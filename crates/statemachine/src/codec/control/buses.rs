@@ -52,6 +52,9 @@ pub struct Bus {
     /// How long a client token is kept; zero for the default. Since feature level 3.
     #[prost(uint32, tag = "15")]
     pub deduplication_seconds: u32,
+    /// Whether a bus of this name is deleted first, even the default bus. Since feature level 4.
+    #[prost(bool, tag = "16")]
+    pub replaces_existing: bool,
 }
 
 /// Updates a bus. Absent fields are left unchanged.
