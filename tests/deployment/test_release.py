@@ -12,7 +12,7 @@ from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event,
 def test_the_checksums_cover_every_file(release: Path) -> None:
     checked = {line.removesuffix(": OK") for line in run("sha256sum", "-c", "SHA256SUMS", cwd=release).splitlines()}
     assert checked == {path.name for path in release.iterdir()} - {"SHA256SUMS"}
-    assert len(checked) == 7
+    assert len(checked) == 8
 
 
 def test_the_manual_is_a_site_with_search(release_file: ReleaseFile) -> None:
