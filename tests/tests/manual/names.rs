@@ -83,7 +83,8 @@ fn metric_stem(mut name: &str) -> String {
 
 fn metrics_in(page: &str) -> BTreeSet<String> {
     let words = pages::inline_code(page).flat_map(|text| text.split(|c| !is_name_char(c)));
-    words.filter(|word| word.starts_with("bascule_")).map(metric_stem).collect()
+    let of_pytest = ["bascule_apply", "bascule_emulator", "bascule_settings"];
+    words.filter(|word| word.starts_with("bascule_") && !of_pytest.contains(word)).map(metric_stem).collect()
 }
 
 #[test]

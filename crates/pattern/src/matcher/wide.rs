@@ -1,4 +1,8 @@
 //! Chooses the bit mask of four blocks for this processor, and the kernel that it needs.
+//!
+//! In: the target's architecture.
+//! Out: `Wide` and `WideKernel`, with the same operations on each architecture.
+//! Never: a mask on a processor that lacks the instructions for it.
 
 #[cfg(target_arch = "x86_64")]
 mod avx2;
