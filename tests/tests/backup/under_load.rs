@@ -67,11 +67,14 @@ async fn produce(producer: usize, clients: Vec<Client>, index: u64, progress: Ar
     puts
 }
 
-/// Returns a node that lacks a shard group.
+/// Returns a node that lacks a shard group. In a new cluster, a group's former voter stays a learner for a moment.
 async fn partial_node(nodes: &Nodes) -> Outcome<u64> {
-    let group = nodes.status(1).await?.groups.pop().context("no groups")?;
-    let lacks = |node: &u64| group.replicas.iter().all(|replica| replica.node_id != *node);
-    nodes.numbers().into_iter().find(lacks).context("every node holds the last group")
+    until("a node that lacks the last group", FORM_LIMIT, async || {
+        let group = nodes.status(1).await?.groups.pop().context("no groups")?;
+        let lacks = |node: &u64| group.replicas.iter().all(|replica| replica.node_id != *node);
+        Ok(nodes.numbers().into_iter().find(lacks))
+    })
+    .await
 }
 
 /// Receives until the queue has shown `count` different events. Messages stay hidden, and failed calls are repeated.
