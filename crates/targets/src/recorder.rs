@@ -44,7 +44,7 @@ impl Recorder {
         selected.map(|(_, delivery)| Arc::clone(delivery)).collect()
     }
 
-    /// Forgets all deliveries.
+    /// Forgets all deliveries, and counts from 1 again.
     pub fn clear(&self) {
         *self.0.lock() = Records::default();
     }
@@ -121,6 +121,6 @@ mod tests {
         recorder.clear();
         assert!(sequences(None).is_empty());
         (0..=RECORDED_LIMIT_DELIVERIES).for_each(|_| recorder.add(Uid(1), RecordedDelivery::default()));
-        assert_eq!((sequences(None).len(), sequences(None)[0]), (RECORDED_LIMIT_DELIVERIES, 5));
+        assert_eq!((sequences(None).len(), sequences(None)[0]), (RECORDED_LIMIT_DELIVERIES, 2));
     }
 }
