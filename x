@@ -24,7 +24,7 @@ help() {
 ./x check            check formatting, lints, types, lock files, licenses and, if their database is downloaded, advisories; changes no file
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
-./x dist             build basculed and bascule for a release, in dist/ of the build folder; see scripts/build-dist
+./x dist [arm64]     build basculed and bascule for a release, and print their folder; see scripts/build-dist
 ./x release [--programs DIR] [--out DIR]
                      build the Debian package, tar archive, container image, Helm chart, manual, bill of materials and checksums
 ./x browser          check every screen of the console in Chromium; needs Node.js for axe
@@ -975,6 +975,11 @@ campaign)
 dist)
     build_tools
     build_env
+    case "$* on $(uname -m)" in
+    " on "* | "amd64 on x86_64" | "arm64 on aarch64") ;;
+    "arm64 on x86_64") arm64_env ;;
+    *) say "usage: ./x dist [arm64]. Programs for x86-64 are built only on x86-64" && exit 2 ;;
+    esac
     exec scripts/build-dist
     ;;
 bench)
