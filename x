@@ -25,8 +25,10 @@ help() {
 ./x advisories       download or update the RustSec advisory database, and check the dependencies against it
 ./x sbom             print the programs' bill of materials as CycloneDX JSON
 ./x dist [arm64]     build basculed and bascule for a release, and print their folder; see scripts/build-dist
-./x release [--programs DIR] [--out DIR]
-                     build the Debian package, tar archive, container image, Helm chart, manual, bill of materials and checksums
+./x release [--sign KEY] [--native | --programs DIR [--programs DIR]] [--no-clients] [--out DIR]
+                     build a release for x86-64 and arm64: Debian packages, tar archives, wheels, the container image, Helm chart,
+                     clients, manual, bill of materials and checksums; --sign signs those with a GPG key; --native builds only for
+                     this machine; --programs packages finished programs, from one folder for each architecture
 ./x browser          check every screen of the console in Chromium; needs Node.js for axe
 ./x deployment [--programs DIR | --release DIR] [ARGS]
                      test a release, its chart and its Compose file; most tests need root; ARGS go to pytest
@@ -301,8 +303,8 @@ schema_suite() {
 
 ruff() {
     python_env
-    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/guides clients/python deploy/release \
-        examples/python examples/shop scripts/site \
+    "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/guides clients/python clients/rust \
+        deploy/release examples/python examples/shop scripts/site \
         tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
 }
 
@@ -356,9 +358,10 @@ check_other_languages() {
     fi
     say "release and deployment files"
     shellcheck --external-sources scripts/build-dist scripts/copy-dependencies scripts/install-python scripts/sizes deploy/deb/* \
-        deploy/release/build deploy/release/version deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* \
+        deploy/release/build deploy/release/checksums deploy/release/download-packages deploy/release/version \
+        deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* \
         tests/browser/install scripts/site/build examples/shop/run examples/shop/database
-    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" deploy/release tests/deployment
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" clients/rust deploy/release tests/deployment
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
     deploy/release/version >/dev/null
     say "tests of the test runner, the license check and the site's scripts"

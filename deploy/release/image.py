@@ -1,4 +1,4 @@
-"""Writes the container image as an OCI archive with one layer, without a container engine."""
+"""Writes the container image without a container engine: an OCI archive for each architecture, and one with all."""
 
 import argparse
 import gzip
@@ -8,10 +8,12 @@ import json
 import subprocess
 import sys
 import tarfile
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
-from image_files import USER, BuildError, Entry, image_files
+from image_files import USER, BuildError, Debian, Entry, image_files
 
 MEDIA_TYPE = "application/vnd.oci.image."
 CONFIG = ["--config", "/etc/bascule/basculed.toml"]
@@ -75,53 +77,101 @@ def encode(document: object) -> bytes:
     return json.dumps(document, sort_keys=True).encode()
 
 
-def image(files: bytes, version: str, architecture: str, time: int) -> bytes:
-    layer = gzip.compress(files, compresslevel=6, mtime=0)
+@dataclass(frozen=True)
+class Image:
+    """The image for one architecture."""
+
+    platform: dict[str, str]
+    layer: bytes
+    config: bytes
+
+    @property
+    def manifest(self) -> bytes:
+        return encode(
+            {
+                "schemaVersion": 2,
+                "mediaType": MEDIA_TYPE + "manifest.v1+json",
+                "config": descriptor("config.v1+json", self.config),
+                "layers": [descriptor("layer.v1.tar+gzip", self.layer)],
+            }
+        )
+
+    @property
+    def descriptor(self) -> dict[str, object]:
+        return descriptor("manifest.v1+json", self.manifest) | {"platform": self.platform}
+
+    @property
+    def blobs(self) -> dict[str, bytes]:
+        return {blob_path(blob): blob for blob in (self.layer, self.config, self.manifest)}
+
+
+def image(files: bytes, version: str, architecture: str, time: int) -> Image:
     created = datetime.fromtimestamp(time, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     platform = {"os": "linux", "architecture": architecture}
-    config = encode(
-        {
-            **platform,
-            "created": created,
-            "config": run_settings(version),
-            "rootfs": {"type": "layers", "diff_ids": [digest(files)]},
-            "history": [{"created": created, "created_by": "deploy/release/build"}],
-        }
-    )
-    manifest = encode(
-        {
-            "schemaVersion": 2,
-            "mediaType": MEDIA_TYPE + "manifest.v1+json",
-            "config": descriptor("config.v1+json", config),
-            "layers": [descriptor("layer.v1.tar+gzip", layer)],
-        }
-    )
+    config = {
+        **platform,
+        "created": created,
+        "config": run_settings(version),
+        "rootfs": {"type": "layers", "diff_ids": [digest(files)]},
+        "history": [{"created": created, "created_by": "deploy/release/build"}],
+    }
+    return Image(platform, gzip.compress(files, compresslevel=6, mtime=0), encode(config))
+
+
+def index(manifests: list[dict[str, object]]) -> bytes:
+    return encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json", "manifests": manifests})
+
+
+def oci_archive(images: list[Image], version: str, time: int) -> bytes:
     # A name without a host would stand for a public registry, where anybody could publish an image under it.
     name = f"localhost/bascule:{version}"
+    contents = {path: blob for image in images for path, blob in image.blobs.items()}
+    if len(images) == 1:
+        [only] = images
+        listed = only.descriptor
+        # `docker load` reads manifest.json instead of the index, unless it stores its images in containerd.
+        for_docker = {"Config": blob_path(only.config), "RepoTags": [name], "Layers": [blob_path(only.layer)]}
+        contents["manifest.json"] = encode([for_docker])
+    else:
+        # Tools take each entry of index.json for an image of its own, so the architectures need an index below it.
+        platforms = index([image.descriptor for image in images])
+        listed = descriptor("index.v1+json", platforms)
+        contents[blob_path(platforms)] = platforms
     names = {"org.opencontainers.image.ref.name": version, "io.containerd.image.name": name}
-    listed = descriptor("manifest.v1+json", manifest) | {"platform": platform, "annotations": names}
-    # `docker load` reads manifest.json instead of the index, unless it stores its images in containerd.
-    for_docker = {"Config": blob_path(config), "RepoTags": [name], "Layers": [blob_path(layer)]}
-    contents = {blob_path(blob): blob for blob in (layer, config, manifest)} | {
-        "oci-layout": encode({"imageLayoutVersion": "1.0.0"}),
-        "index.json": encode({"schemaVersion": 2, "mediaType": MEDIA_TYPE + "index.v1+json", "manifests": [listed]}),
-        "manifest.json": encode([for_docker]),
-    }
+    contents["index.json"] = index([listed | {"annotations": names}])
+    contents["oci-layout"] = encode({"imageLayoutVersion": "1.0.0"})
     folders = {"blobs": Entry(mode=0o755), "blobs/sha256": Entry(mode=0o755)}
     return archive(folders | {path: Entry(content) for path, content in contents.items()}, time)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--programs", type=Path, required=True, help="the folder with basculed and bascule")
+    parser.add_argument(
+        "--platform",
+        nargs=3,
+        action="append",
+        required=True,
+        metavar=("ARCHITECTURE", "PROGRAMS", "PACKAGES"),
+        help="amd64 or arm64, the folder with basculed and bascule, and the folder that download-packages has filled",
+    )
     parser.add_argument("--version", required=True, help="the image's tag")
-    parser.add_argument("--architecture", choices=("amd64", "arm64"), required=True)
     parser.add_argument("--time", type=int, required=True, help="the time of all files, in seconds since 1970")
-    parser.add_argument("--out", type=Path, required=True, help="the archive to write")
+    parser.add_argument("--out", type=Path, required=True, help="the folder to write the archives to")
     options = parser.parse_args()
+
+    def write(suffix: str, images: list[Image]) -> None:
+        path = options.out / f"bascule-{options.version}{suffix}.oci.tar"
+        path.write_bytes(oci_archive(images, options.version, options.time))
+
+    images = []
     try:
-        files = archive(image_files(options.programs), options.time)
-        options.out.write_bytes(image(files, options.version, options.architecture, options.time))
+        for architecture, programs, packages in sorted(options.platform):
+            with TemporaryDirectory() as root:
+                files = archive(image_files(Path(programs), Debian(Path(packages), Path(root))), options.time)
+            images.append(image(files, options.version, architecture, options.time))
+            write(f"-linux-{architecture}", images[-1:])
+        if len(images) > 1:
+            write("", images)
     except (BuildError, OSError, subprocess.CalledProcessError) as error:
         sys.exit(f"release: cannot build the image: {error}")
 

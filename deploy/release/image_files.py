@@ -1,4 +1,4 @@
-"""Chooses the files of the container image: the programs, and what they need from this machine's Debian packages."""
+"""Chooses the files of the container image: the programs, and what they need from Debian's packages."""
 
 import re
 import subprocess
@@ -9,8 +9,7 @@ TREE = Path(__file__).resolve().parents[2]
 USER = 65532
 # What the Helm chart's scripts and the Compose file run.
 TOOLS = ("cat", "dash", "grep", "ls", "mkdir", "mkfifo", "mktemp", "openssl", "rm", "sed", "sleep", "timeout", "tr")
-# The machine's own bundle is not used, because it may hold CAs that its administrator added.
-PUBLIC_CAS = Path("/usr/share/ca-certificates/mozilla")
+PUBLIC_CAS = "usr/share/ca-certificates/mozilla"
 
 
 class BuildError(Exception):
@@ -27,65 +26,86 @@ class Entry:
     owner: int = 0
 
 
-def output(*command: str | Path, check: bool = True) -> str:
+def output(*command: str | Path) -> str:
     environment = {"PATH": "/usr/bin:/bin", "LC_ALL": "C"}
-    return subprocess.run(command, check=check, stdout=subprocess.PIPE, text=True, env=environment).stdout
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, env=environment).stdout
 
 
-def libraries(program: Path) -> set[Path]:
-    """Returns the shared libraries of a program and its loader, by the paths under which they are loaded."""
-    # Debian's libraries come first, because those of a separately installed compiler belong to no package.
-    multiarch = output("dpkg-architecture", "-qDEB_HOST_MULTIARCH").strip()
-    listing = output("env", f"LD_LIBRARY_PATH=/lib/{multiarch}", "ldd", program)
-    if missing := re.findall(r"(\S+) => not found", listing):
-        raise BuildError(f"{program.name} needs {', '.join(missing)}, which this machine lacks. Install its package")
-    return {Path(path) for path in re.findall(r"(/\S+) \(0x", listing)}
+class Debian:
+    """Debian packages of one architecture, unpacked into one folder. Its paths are relative to that folder."""
+
+    def __init__(self, packages: Path, root: Path) -> None:
+        self.root = root
+        self.controls: dict[str, str] = {}
+        self.owners: dict[Path, str] = {}
+        for package in sorted(packages.glob("*.deb")):
+            name = package.name.partition("_")[0]
+            self.controls[name] = output("dpkg-deb", "--field", package)
+            self.owners |= {Path(path): name for path in output("dpkg-deb", "--vextract", package, root).splitlines()}
+
+    def file(self, path: str | Path) -> Path:
+        """Follows links. An absolute one must not lead to this machine's own file."""
+        file = self.root / path
+        while file.is_symlink():
+            target = file.readlink()
+            file = self.root / target.relative_to("/") if target.is_absolute() else file.parent / target
+        return file
+
+    def read(self, path: str | Path) -> bytes:
+        return self.file(path).read_bytes()
+
+    def find(self, name: str, *folders: str) -> Path:
+        for path in self.owners:
+            if path.name == name and any(path.parent.full_match(folder) for folder in folders):
+                return path
+        raise BuildError(f"it needs {name}. Add the Debian package with that file to deploy/release/download-packages")
 
 
-def packaged(path: Path) -> tuple[str, Path]:
-    """Returns a file's package, and the file. If a library's link leads to a foreign version, returns Debian's."""
-    for file in [path, *sorted(path.parent.glob(f"{path.name}.[0-9]*"))]:
-        # dpkg may know a file in /usr/lib or /usr/bin by its older path, without /usr.
-        pattern = "*" + str(file.resolve()).removeprefix("/usr")
-        if found := re.search(r"^(\S+): /", output("dpkg-query", "--search", pattern, check=False), re.MULTILINE):
-            return found[1], file
-    raise BuildError(f"no Debian package provides {path}, so its license is unknown. Install it from a package")
+def libraries(programs: list[Path], debian: Debian) -> set[Path]:
+    """Returns the loader and all shared libraries of the programs. Unlike ldd, this works for any architecture."""
+    found: set[Path] = set()
+    pending = list(programs)
+    while pending:
+        headers = output("readelf", "--wide", "--program-headers", "--dynamic", pending.pop())
+        names = re.findall(r"Shared library: \[(.+)]", headers)
+        needed = {debian.find(name, "lib/*-linux-gnu", "usr/lib/*-linux-gnu") for name in names}
+        needed |= {Path(loader) for loader in re.findall(r"program interpreter: /(.+)]", headers)}
+        pending += map(debian.file, needed - found)
+        found |= needed
+    return found
 
 
-def package_records(packages: set[str]) -> dict[str, Entry]:
+def package_records(packages: set[str], debian: Debian) -> dict[str, Entry]:
     """Returns the licenses of the packages, and their versions where vulnerability scanners look for them."""
-    entries = {"etc/os-release": Entry(Path("/etc/os-release").read_bytes())}
-    for package in packages:
-        name = package.partition(":")[0]
-        entries[f"var/lib/dpkg/status.d/{name}"] = Entry(output("dpkg-query", "--status", package).encode())
-        entries[f"usr/share/doc/{name}/copyright"] = Entry(Path(f"/usr/share/doc/{name}/copyright").read_bytes())
-    for path in Path("/usr/share/common-licenses").iterdir():
-        entries[f"usr/share/common-licenses/{path.name}"] = Entry(path.read_bytes())
-    return entries
+    entries = {"etc/os-release": Entry(debian.read("etc/os-release"))}
+    for name in packages:
+        record = debian.controls[name].replace("\n", "\nStatus: install ok installed\n", 1)
+        entries[f"var/lib/dpkg/status.d/{name}"] = Entry(record.encode())
+        entries[f"usr/share/doc/{name}/copyright"] = Entry(debian.read(f"usr/share/doc/{name}/copyright"))
+    licenses = [path for path in debian.owners if path.full_match("usr/share/common-licenses/*")]
+    return entries | {str(path): Entry(debian.read(path)) for path in licenses}
 
 
-def system_files(programs: list[Path]) -> dict[str, Entry]:
-    tools = [Path("/bin", name) for name in TOOLS]
-    cas = sorted(PUBLIC_CAS.glob("*.crt"))
-    if not cas or not all(tool.exists() for tool in tools):
-        raise BuildError("the CA certificates or a tool are missing. Run: apt-get install ca-certificates openssl")
-    shared = {library for program in programs + tools for library in libraries(program)}
-    entries = {f"usr/bin/{tool.name}": Entry(tool.read_bytes(), mode=0o755) for tool in tools}
-    for library in shared:
-        entries["usr" + str(library).removeprefix("/usr")] = Entry(packaged(library)[1].read_bytes(), mode=0o755)
+def system_files(programs: list[Path], debian: Debian) -> dict[str, Entry]:
+    tools = [debian.find(name, "bin", "usr/bin") for name in TOOLS]
+    executables = [*tools, *libraries([*programs, *map(debian.file, tools)], debian)]
+    entries = {"usr/" + str(path).removeprefix("usr/"): Entry(debian.read(path), mode=0o755) for path in executables}
     for folder in ("bin", "lib", "lib64"):
         if any(path.startswith(f"usr/{folder}/") for path in entries):
             entries[folder] = Entry(target=f"usr/{folder}", mode=0o777)
     entries["usr/bin/sh"] = Entry(target="dash", mode=0o777)
+    cas = sorted((debian.root / PUBLIC_CAS).glob("*.crt"))
+    if not cas:
+        raise BuildError(f"the Debian packages have no CA certificates in /{PUBLIC_CAS}")
     entries["etc/ssl/certs/ca-certificates.crt"] = Entry(b"".join(ca.read_bytes().rstrip() + b"\n" for ca in cas))
-    return entries | package_records({packaged(path)[0] for path in [*tools, *shared, cas[0]]})
+    return entries | package_records({"ca-certificates", *(debian.owners[path] for path in executables)}, debian)
 
 
-def image_files(folder: Path) -> dict[str, Entry]:
+def image_files(folder: Path, debian: Debian) -> dict[str, Entry]:
     """Returns all entries by path."""
     programs = [folder / "basculed", folder / "bascule"]
     users = f"root:x:0:0::/:/sbin/nologin\nbascule:x:{USER}:{USER}::/var/lib/bascule:/sbin/nologin\n"
-    entries = system_files(programs) | {
+    entries = system_files(programs, debian) | {
         "etc/passwd": Entry(users.encode()),
         "etc/group": Entry(f"root:x:0:\nbascule:x:{USER}:\n".encode()),
         "etc/nsswitch.conf": Entry(b"hosts: files dns\n"),

@@ -1,16 +1,14 @@
 """Finds the files of the release, and provides its image and a network to run it in."""
 
-import hashlib
-import json
 import os
-import tarfile
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from containers import Image, Network
-from support import Document, ReleaseFile, run
+from oci import unpack
+from support import NATIVE, ReleaseFile
 
 
 @pytest.fixture(scope="session")
@@ -29,29 +27,14 @@ def release_file(release: Path) -> ReleaseFile:
 
 
 @pytest.fixture(scope="session")
+def architectures(release: Path) -> list[str]:
+    """Only a release that is given with --release can have more than this machine's."""
+    return sorted(path.stem.rpartition("_")[2] for path in release.glob("*.deb"))
+
+
+@pytest.fixture(scope="session")
 def image(release_file: ReleaseFile, tmp_path_factory: pytest.TempPathFactory) -> Image:
-    folder = tmp_path_factory.mktemp("image")
-    with tarfile.open(release_file("*.oci.tar")) as archive:
-
-        def read(name: str) -> bytes:
-            file = archive.extractfile(name)
-            assert file, f"{name} is not a file"
-            return file.read()
-
-        def blob(descriptor: Document) -> bytes:
-            content = read("blobs/" + descriptor["digest"].replace(":", "/"))
-            assert "sha256:" + hashlib.sha256(content).hexdigest() == descriptor["digest"]
-            assert len(content) == descriptor["size"]
-            return content
-
-        (listed,) = json.loads(read("index.json"))["manifests"]
-        manifest = json.loads(blob(listed))
-        (layer,) = manifest["layers"]
-        (folder / "layer").write_bytes(blob(layer))
-        settings = json.loads(blob(manifest["config"]))["config"]
-    (folder / "root").mkdir()
-    run("tar", "--extract", "--numeric-owner", "--file", folder / "layer", "--directory", folder / "root")
-    return Image(folder / "root", settings)
+    return unpack(release_file(f"*-{NATIVE}.oci.tar"), tmp_path_factory.mktemp("image"))
 
 
 @pytest.fixture

@@ -1,6 +1,7 @@
 """Runs programs, waits for conditions, and routes an event."""
 
 import json
+import platform
 import shutil
 import subprocess
 import time
@@ -12,6 +13,10 @@ from typing import Any
 import pytest
 
 TREE = Path(__file__).resolve().parents[2]
+MACHINES = {"amd64": "x86_64", "arm64": "aarch64"}
+[NATIVE] = [architecture for architecture, machine in MACHINES.items() if machine == platform.machine()]
+# The TypeScript client is a .tgz file too.
+CHART = "bascule-[0-9]*.tgz"
 
 Word = str | Path
 # Parsed JSON or YAML.

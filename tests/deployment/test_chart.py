@@ -8,7 +8,7 @@ import pytest
 import yaml  # type: ignore[import-untyped]
 
 from chart import IMAGE, helm, manifests, template
-from support import TREE, ReleaseFile, Word, run, tool
+from support import CHART, TREE, ReleaseFile, Word, run, tool
 
 VALUES: dict[str, tuple[Word, ...]] = {
     "defaults": (),
@@ -20,12 +20,12 @@ PODS = [("StatefulSet", "bascule"), ("Job", "bascule-hook")]
 
 @pytest.mark.parametrize("values", VALUES)
 def test_the_chart_passes_lint(release_file: ReleaseFile, values: str) -> None:
-    assert "0 chart(s) failed" in helm("lint", "--strict", release_file("*.tgz"), *IMAGE, *VALUES[values])
+    assert "0 chart(s) failed" in helm("lint", "--strict", release_file(CHART), *IMAGE, *VALUES[values])
 
 
 @pytest.mark.parametrize("values", VALUES)
 def test_the_manifests_match_the_schemas_of_kubernetes(release_file: ReleaseFile, tmp_path: Path, values: str) -> None:
-    rendered, path = manifests(release_file("*.tgz"), *VALUES[values]), tmp_path / "all.yaml"
+    rendered, path = manifests(release_file(CHART), *VALUES[values]), tmp_path / "all.yaml"
     built_in = [it for it in rendered.values() if it["kind"] not in ("Certificate", "PodMonitor", "PrometheusRule")]
     path.write_text(yaml.safe_dump_all(built_in))
     report = run(tool("kubernetes-validate"), "--strict", path)
@@ -54,14 +54,14 @@ def test_the_manifests_match_the_schemas_of_kubernetes(release_file: ReleaseFile
     ],
 )
 def test_wrong_values_are_refused(release_file: ReleaseFile, words: tuple[str, ...], error: str) -> None:
-    assert error in template(release_file("*.tgz"), *words, code=1)
+    assert error in template(release_file(CHART), *words, code=1)
 
 
 @pytest.mark.parametrize(("values", "ports"), [("defaults", {6470}), ("everything", {6470, 6471, 6475})])
 def test_clients_reach_only_the_ports_that_are_turned_on(
     release_file: ReleaseFile, values: str, ports: set[int]
 ) -> None:
-    rendered = manifests(release_file("*.tgz"), *VALUES[values])
+    rendered = manifests(release_file(CHART), *VALUES[values])
     container, *_ = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]["containers"]
     named = {port["name"]: port["containerPort"] for port in container["ports"]}
     services = [rendered[key] for key in [("Service", "bascule"), ("Service", "bascule-console")] if key in rendered]
@@ -80,8 +80,8 @@ def test_clients_reach_only_the_ports_that_are_turned_on(
 
 @pytest.mark.parametrize("values", VALUES)
 def test_the_chart_renders_the_same_twice_and_names_its_namespace(release_file: ReleaseFile, values: str) -> None:
-    assert len({template(release_file("*.tgz"), *IMAGE, *VALUES[values]) for _ in range(2)}) == 1
-    for (kind, _), document in manifests(release_file("*.tgz"), *VALUES[values]).items():
+    assert len({template(release_file(CHART), *IMAGE, *VALUES[values]) for _ in range(2)}) == 1
+    for (kind, _), document in manifests(release_file(CHART), *VALUES[values]).items():
         assert kind != "Secret"
         assert document["metadata"].get("namespace") == (None if kind.startswith("Cluster") else "events")
 
@@ -89,14 +89,14 @@ def test_the_chart_renders_the_same_twice_and_names_its_namespace(release_file: 
 @pytest.mark.parametrize("enabled", [True, False])
 def test_the_chart_is_an_optional_dependency(release_file: ReleaseFile, tmp_path: Path, enabled: bool) -> None:
     (tmp_path / "charts").mkdir()
-    shutil.copy(release_file("*.tgz"), tmp_path / "charts")
+    shutil.copy(release_file(CHART), tmp_path / "charts")
     dependency = {"name": "bascule", "version": "*", "condition": "bascule.enabled"}
     parent = {"apiVersion": "v2", "name": "platform", "version": "1.0.0", "dependencies": [dependency]}
     (tmp_path / "Chart.yaml").write_text(json.dumps(parent))
     own = yaml.safe_load((TREE / "tests/deployment/all-values.yaml").read_text()) | {"enabled": enabled}
     own["image"]["repository"] = "registry.example/bascule"
     (tmp_path / "values.yaml").write_text(json.dumps({"bascule": own, "global": {"domain": "example"}}))
-    alone = manifests(release_file("*.tgz"), *VALUES["everything"]) if enabled else {}
+    alone = manifests(release_file(CHART), *VALUES["everything"]) if enabled else {}
     nested = filter(None, yaml.safe_load_all(template(tmp_path)))
     assert {(it["kind"], it["metadata"]["name"]): it for it in nested} == alone
 
@@ -108,12 +108,12 @@ def test_the_defaults_of_the_templates_are_those_of_the_values(release_file: Rel
     added += " clusterDomain service.loadBalancerSourceRanges extraContainers extraInitContainers affinity"
     added += " podSecurityContext containerSecurityContext"
     without = ",".join(f"{name}=null" for name in added.split())
-    assert manifests(release_file("*.tgz"), "--set", without) == manifests(release_file("*.tgz"))
+    assert manifests(release_file(CHART), "--set", without) == manifests(release_file(CHART))
 
 
 def test_only_a_restart_brings_a_pod_other_settings(release_file: ReleaseFile) -> None:
     def parts(values: str) -> tuple[object, object]:
-        rendered = manifests(release_file("*.tgz"), "--set", values)
+        rendered = manifests(release_file(CHART), "--set", values)
         maps = [it for (kind, _), it in rendered.items() if kind == "ConfigMap"]
         return rendered["StatefulSet", "bascule"]["spec"]["template"], maps
 
@@ -124,12 +124,12 @@ def test_only_a_restart_brings_a_pod_other_settings(release_file: ReleaseFile) -
 
 def test_the_hook_checks_every_pod_that_the_schema_allows(release_file: ReleaseFile) -> None:
     schema = json.loads((TREE / "deploy/helm/bascule/values.schema.json").read_text())
-    (hook,) = manifests(release_file("*.tgz"))["Job", "bascule-hook"]["spec"]["template"]["spec"]["containers"]
+    (hook,) = manifests(release_file(CHART))["Job", "bascule-hook"]["spec"]["template"]["spec"]["containers"]
     assert {"name": "MAX_REPLICAS", "value": str(schema["properties"]["replicas"]["maximum"])} in hook["env"]
 
 
 def test_labels_and_annotations_reach_every_object_and_break_no_selector(release_file: ReleaseFile) -> None:
-    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    rendered = manifests(release_file(CHART), *VALUES["everything"])
     nodes, hook = (rendered[key]["spec"]["template"] for key in PODS)
     for document in [*rendered.values(), nodes, hook]:
         assert document["metadata"]["labels"]["team"] == "events"
@@ -144,7 +144,7 @@ def test_labels_and_annotations_reach_every_object_and_break_no_selector(release
 
 @pytest.mark.parametrize("job", ["bascule", "events/other"])
 def test_the_rules_are_the_projects_alerts_for_the_scraped_job(release_file: ReleaseFile, job: str) -> None:
-    rendered = manifests(release_file("*.tgz"), *VALUES["everything"], "--set", f"monitoring.job={job}")
+    rendered = manifests(release_file(CHART), *VALUES["everything"], "--set", f"monitoring.job={job}")
     monitor, rules = rendered["PodMonitor", "bascule"], rendered["PrometheusRule", "bascule"]
     alerts = (TREE / "deploy/prometheus/alerts.yaml").read_text()
     assert 'job="bascule"' in alerts
@@ -156,7 +156,7 @@ def test_the_rules_are_the_projects_alerts_for_the_scraped_job(release_file: Rel
 
 @pytest.mark.parametrize(("values", "domain"), [("defaults", "cluster.local"), ("everything", "k8s.example")])
 def test_the_certificates_have_the_full_names(release_file: ReleaseFile, values: str, domain: str) -> None:
-    rendered = manifests(release_file("*.tgz"), *VALUES[values])
+    rendered = manifests(release_file(CHART), *VALUES[values])
     pod = rendered["StatefulSet", "bascule"]["spec"]["template"]["spec"]
     services = {name for kind, name in rendered if kind == "Service"} - {"bascule-nodes"}
     expected = {name + end for name in services for end in ("", ".events", ".events.svc", f".events.svc.{domain}")}
@@ -171,7 +171,7 @@ def test_the_certificates_have_the_full_names(release_file: ReleaseFile, values:
 
 def test_placement_sidecars_and_source_ranges_reach_their_objects(release_file: ReleaseFile) -> None:
     values = yaml.safe_load((TREE / "tests/deployment/all-values.yaml").read_text())
-    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    rendered = manifests(release_file(CHART), *VALUES["everything"])
     nodes, hook = (rendered[key]["spec"]["template"]["spec"] for key in PODS)
     assert nodes["affinity"] == values["affinity"]
     assert hook["affinity"] == {"nodeAffinity": values["affinity"]["nodeAffinity"]}
@@ -184,7 +184,7 @@ def test_placement_sidecars_and_source_ranges_reach_their_objects(release_file: 
 def test_a_change_of_a_security_context_keeps_its_other_fields(release_file: ReleaseFile) -> None:
     changes = "podSecurityContext.runAsUser=1000,podSecurityContext.fsGroup=null"
     changes += ",containerSecurityContext.readOnlyRootFilesystem=false"
-    rendered = manifests(release_file("*.tgz"), "--set", changes)
+    rendered = manifests(release_file(CHART), "--set", changes)
     for pod in (rendered[key]["spec"]["template"]["spec"] for key in PODS):
         assert pod["securityContext"] == {
             "runAsNonRoot": True,
@@ -202,7 +202,7 @@ def test_a_change_of_a_security_context_keeps_its_other_fields(release_file: Rel
 
 
 def test_cert_manager_is_asked_for_all_names_and_writes_the_mounted_secret(release_file: ReleaseFile) -> None:
-    rendered = manifests(release_file("*.tgz"), *VALUES["everything"])
+    rendered = manifests(release_file(CHART), *VALUES["everything"])
     request = rendered["Certificate", "bascule"]["spec"]
     assert request["ipAddresses"] == ["127.0.0.1", "192.0.2.7", "2001:db8::7"]
     assert {"*.bascule-nodes.events.svc", "bascule.events.svc", "events.example"} <= set(request["dnsNames"])

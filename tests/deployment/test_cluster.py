@@ -18,7 +18,7 @@ from containers import Image, Network
 from control_plane import NAMESPACE, ControlPlane
 from installation import CONFIG, Installation
 from kubelet import Kubelet
-from support import TREE, ReleaseFile, expect_event, put_event, run, succeeds, tool, wait_for
+from support import CHART, TREE, ReleaseFile, expect_event, put_event, run, succeeds, tool, wait_for
 
 # The commit of version 0.3.0.
 PREVIOUS = "680f79c"
@@ -30,7 +30,7 @@ PROBES_SECONDS = 25
 def cluster(release_file: ReleaseFile, image: Image, network: Network) -> Iterator[Installation]:
     version = image.settings["Labels"]["org.opencontainers.image.version"]
     kubelet = Kubelet(ControlPlane(network), {f"{REPOSITORY}:{version}": image})
-    yield Installation(release_file("*.tgz"), kubelet)
+    yield Installation(release_file(CHART), kubelet)
     kubelet.close()
 
 

@@ -1,7 +1,8 @@
-"""Runs the image and the Compose file under podman."""
+"""Checks the image of each architecture, and runs this machine's and the Compose file under podman."""
 
 import json
 import os
+import shutil
 import sys
 from collections.abc import Iterator
 from functools import partial
@@ -10,8 +11,22 @@ from pathlib import Path
 import pytest
 
 from containers import Image
+from oci import blob, only_entry, unpack
 from podman import LIMITS, Podman
-from support import TREE, ReleaseFile, Word, add_route, expect_event, put_event, run, succeeds, tool, wait_for
+from support import (
+    MACHINES,
+    NATIVE,
+    TREE,
+    ReleaseFile,
+    Word,
+    add_route,
+    expect_event,
+    put_event,
+    run,
+    succeeds,
+    tool,
+    wait_for,
+)
 
 ROUND_TRIP = """import boto3, json
 session = boto3.Session("test", "test", region_name="eu-west-1")
@@ -24,12 +39,48 @@ event = json.loads(sqs.receive_message(QueueUrl=url, WaitTimeSeconds=20)["Messag
 print(event["source"], event["region"])"""
 
 
+def test_one_archive_has_all_architectures(release: Path, release_file: ReleaseFile, architectures: list[str]) -> None:
+    archives = [path for path in release.glob("*.oci.tar") if "-linux-" not in path.name]
+    assert len(archives) == (len(architectures) > 1)
+    for archive in archives:
+        listed = only_entry(archive)
+        assert listed["mediaType"] == "application/vnd.oci.image.index.v1+json"
+        for architecture, entry in zip(architectures, json.loads(blob(archive, listed))["manifests"], strict=True):
+            assert entry["platform"] == {"os": "linux", "architecture": architecture}
+            assert entry["digest"] == only_entry(release_file(f"*-{architecture}.oci.tar"))["digest"]
+            manifest = json.loads(blob(archive, entry))
+            assert json.loads(blob(archive, manifest["config"]))["architecture"] == architecture
+            assert all(blob(archive, layer) for layer in manifest["layers"])
+
+
+def test_each_image_has_all_that_its_programs_load(
+    release_file: ReleaseFile, architectures: list[str], tmp_path: Path
+) -> None:
+    for architecture in architectures:
+        root = unpack(release_file(f"*-{architecture}.oci.tar"), tmp_path / architecture).root
+        # The loader lists the libraries instead of running the program. One outside the image must not count.
+        [loader] = root.glob("usr/lib*/ld-linux-*")
+        emulator = [] if architecture == NATIVE else [tool(f"qemu-{MACHINES[architecture]}")]
+        libraries = f"{root}/usr/lib/{MACHINES[architecture]}-linux-gnu"
+        load = partial(run, *emulator, loader, "--library-path", libraries)
+        for program in (root / "usr/bin").iterdir():
+            found = [line.split(" => ")[1] for line in load("--list", program).splitlines() if " => " in line]
+            assert found and all(path.startswith(str(root)) for path in found), f"{program.name} loads {found}"
+        assert load(root / "usr/bin/basculed", "version").startswith("basculed ")
+        assert load(root / "usr/bin/sh", "-c", "echo $((6 * 7))") == "42\n"
+        assert "CN" in load(
+            root / "usr/bin/openssl", "x509", "-subject", "-in", root / "etc/ssl/certs/ca-certificates.crt"
+        )
+        assert f"Architecture: {architecture}\n" in (root / "var/lib/dpkg/status.d/libc6").read_text()
+        shutil.rmtree(root)
+
+
 @pytest.fixture
 def podman(release_file: ReleaseFile, tmp_path: Path) -> Iterator[Podman]:
     if not os.environ.get("BASCULE_NAMESPACES"):
         pytest.skip("SKIP: this test needs root, namespaces and iproute2")
     engine = Podman(tmp_path)
-    engine("load", "--input", release_file("*.oci.tar"))
+    engine("load", "--input", release_file(f"*-{NATIVE}.oci.tar"))
     yield engine
     engine.close()
 

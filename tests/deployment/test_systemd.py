@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from support import TREE, Document, ReleaseFile, add_route, expect_event, put_event, run, wait_for
+from support import NATIVE, TREE, Document, ReleaseFile, add_route, expect_event, put_event, run, wait_for
 from systemd_machines import Lan, Machine, debian_root
 
 CONFIG = "/etc/bascule/basculed.toml"
@@ -43,7 +43,7 @@ def lan(tmp_path: Path) -> Iterator[Lan]:
 
 @pytest.fixture(scope="session")
 def package(release_file: ReleaseFile) -> Path:
-    return release_file("*.deb")
+    return release_file(f"*_{NATIVE}.deb")
 
 
 @pytest.fixture(scope="session")
