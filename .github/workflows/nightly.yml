@@ -15,6 +15,7 @@ jobs:
           - ./x released-client
           - ./x advisories
           - ./x deployment
+          - ./x release --out target/whole && ./x deployment --release target/whole -k 'test_release or test_image'
           - ./x bench limits
           - ./x bench archive
           - ./x bench backlog

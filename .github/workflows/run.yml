@@ -7,16 +7,24 @@ on:
       minutes: { type: number, required: true }
       # Only CI on main saves, so that all jobs share one cache. GitHub keeps 10 GB for a repository.
       save-cache: { type: boolean, default: false }
+      # A folder that the command leaves for a later job, which restores it from the cache with the key in `kept`.
+      keep: { type: string, default: "" }
+    outputs:
+      kept:
+        value: ${{ jobs.run.outputs.kept }}
 permissions:
   contents: read
 jobs:
   run:
     runs-on: ubuntu-latest
     timeout-minutes: ${{ inputs.minutes }}
+    outputs:
+      kept: ${{ steps.keep.outputs.key }}
     container:
       image: rust:1-bookworm
       # The tests make network namespaces and mount disks. The init process reaps the daemons that they have killed.
-      options: --privileged --init
+      # The benchmarks that train a release's daemon keep their data in /dev/shm.
+      options: --privileged --init --shm-size 8g
     env:
       CCACHE_MAXSIZE: 500M
       # The downloads and tools of `./x`, and the debug build of the dependencies. The image sets CARGO_HOME.
@@ -61,6 +69,8 @@ jobs:
           node-version: 26
           package-manager-cache: false
       - id: cache
+        # What is published is not built from the files of other runs.
+        if: ${{ !inputs.keep }}
         uses: actions/cache/restore@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ${{ env.CACHED_PATHS }}
@@ -73,6 +83,17 @@ jobs:
       - run: sh -c "$COMMAND"
         env:
           COMMAND: ${{ inputs.command }}
+      - id: keep
+        if: inputs.keep
+        # The key is a checksum of the files, so the later job can check them.
+        run: echo "key=kept-$(cd "$FOLDER" && LC_ALL=C sh -c 'sha256sum -- *' | sha256sum | cut -c 1-64)" >>"$GITHUB_OUTPUT"
+        env:
+          FOLDER: ${{ inputs.keep }}
+      - if: inputs.keep
+        uses: actions/cache/save@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
+        with:
+          path: ${{ inputs.keep }}
+          key: ${{ steps.keep.outputs.key }}
       - name: Keep the project's own builds out of the cache
         id: prune
         if: inputs.save-cache && steps.cache.outputs.cache-hit != 'true'
