@@ -67,7 +67,8 @@ def libraries(programs: list[Path], debian: Debian) -> set[Path]:
     pending = list(programs)
     while pending:
         headers = output("readelf", "--wide", "--program-headers", "--dynamic", pending.pop())
-        names = re.findall(r"Shared library: \[(.+)]", headers)
+        # The loader is needed only under the path that programs name.
+        names = re.findall(r"Shared library: \[(?!ld-linux)(.+)]", headers)
         needed = {debian.find(name, "lib/*-linux-gnu", "usr/lib/*-linux-gnu") for name in names}
         needed |= {Path(loader) for loader in re.findall(r"program interpreter: /(.+)]", headers)}
         pending += map(debian.file, needed - found)
