@@ -132,6 +132,13 @@ def test_the_folder_of_a_production_node_is_refused_unchanged(tmp_path):
         assert done.returncode == 78 and "has the data of a production node" in done.stderr, done.stderr
     assert files() == before
 
+    # A plain development node leaves files of its own there.
+    plain = Daemon(tmp_path)
+    plain.folder, plain.command = tmp_path, [os.environ["BASCULED"], "dev", "--data", tmp_path, *ports]
+    with plain:
+        pass
+    assert "has the data of a production node" in run("dev", "--emulator", "--data", tmp_path, *ports).stderr
+
 
 def test_a_schedule_or_a_scheduled_rule_can_be_fired_now(daemon, emulator):
     events, sqs, scheduler = (emulator.client(service) for service in ("events", "sqs", "scheduler"))

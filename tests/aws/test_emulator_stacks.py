@@ -78,13 +78,13 @@ def test_an_empty_emulator_moves_to_the_region_of_its_caller(tmp_path):
         client(node, "sqs", "eu-west-1").create_queue(QueueName="q")
         route(client(node, "events", "eu-west-1"), {"Arn": queue})
     with node:
-        # It has resources now, which callers in all regions share.
-        sqs = client(node, "sqs", "ap-south-1")
+        sqs = client(node, "sqs", "eu-west-1")
         inbox = Inbox(sqs, sqs.get_queue_url(QueueName="q")["QueueUrl"])
-        client(node, "events").put_events(Entries=[entry("default")])
+        node.bascule("event", "put", "--source=shop", "--detail-type=Order", "--detail={}")
         assert (inbox.arn, inbox.bodies(1)[0]["region"]) == (queue, "eu-west-1")
         unsigned(node, "reset", b"")
-        assert ":ap-south-1:" in Inbox(sqs).arn
+        assert ":ap-south-1:" in Inbox(client(node, "sqs", "ap-south-1")).arn
+        assert not (node.folder / "regions").exists()
 
 
 @pytest.mark.parametrize("account", ["000000000000", "123456789012"])

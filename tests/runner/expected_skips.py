@@ -12,6 +12,7 @@ ALWAYS = (
     r"BASCULE_FIXTURES has no ",
     # Tests with a command or a program of their own.
     r"run `\./x released-client`",
+    r"run `\./x campaign arm64`",
     r"run `cargo info aws-sigv4@",
     r"BASCULE_(VAULT|OPENTOFU) is not set",
     r"python3 has no grpcio",

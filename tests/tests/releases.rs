@@ -4,6 +4,7 @@
 //! Out: the current build's results, compared with the earlier release's.
 //! Never: hand-written expectations; all expected values come from the earlier release.
 
+mod architectures;
 mod commands;
 mod format_1;
 mod mixed_rows;

@@ -12,6 +12,7 @@
 //! A target without a role does not act as its creator. That would be an invisible role that ends with the user.
 
 mod connections;
+mod emulator;
 mod forwarders;
 mod guests;
 mod log_policies;
@@ -43,6 +44,7 @@ use crate::{
 };
 
 pub use connections::connection_of;
+pub use emulator::permit_in_region;
 pub use forwarders::{ForwardingRule, check_link, forwarding_rule};
 pub use guests::{acting_account, check_guest_target};
 

@@ -16,6 +16,7 @@ use bascule_ingress::listener::https::Stream;
 use bascule_ingress::stack::ClientInfo;
 use bascule_keyring::signature::Sha256;
 
+use crate::dev::regional;
 use crate::dispatch::Endpoint;
 use crate::errors::AwsError;
 use crate::limits::{BODY_LIMIT_BYTES, BODY_LIMIT_MS, SMALL_BODY_BYTES};
@@ -61,7 +62,11 @@ async fn exchange(
         true => keep_body(body, memory, BODY_LIMIT_BYTES).await.map(|body| request.body = body),
         false => Box::pin(keep_body_if_small(body, &mut request)).await,
     };
-    Box::pin(endpoint.handle(client, authentication, &request, received.map(|()| memory))).await
+    let received = received.map(|()| memory);
+    match endpoint.emulator_node() {
+        Some(node) => Box::pin(regional::handle((endpoint, node), client, authentication, &request, received)).await,
+        None => Box::pin(endpoint.handle(client, authentication, &request, received)).await,
+    }
 }
 
 fn body_refusal(error: AwsError) -> Refusal {

@@ -10,9 +10,12 @@
 
 pub(crate) mod claim;
 pub(crate) mod fire;
+mod iam_copy;
 pub(crate) mod made_up;
+pub(crate) mod nodes;
 pub(crate) mod recorded;
 pub(crate) mod region;
+pub(crate) mod regional;
 pub(crate) mod reset;
 
 use std::sync::Arc;
@@ -27,7 +30,7 @@ use bascule_ingress::stack::ClientInfo;
 use bascule_model::connection::Secret;
 use bascule_model::name::AccountId;
 
-use crate::dev::region::EmulatorRegion;
+use crate::dev::nodes::EmulatorNode;
 use crate::limits::CALL_LIMIT_MS;
 use crate::service::Request;
 use crate::sigv4::Signature;
@@ -48,7 +51,7 @@ pub struct DevAccess {
     /// The secret access key for [`DEV_ACCESS_KEY_ID`] and for all test accounts.
     pub secret: Secret,
     /// Set for the emulator, which also accepts plain HTTP, made-up credentials and the reset call.
-    pub emulator: Option<EmulatorRegion>,
+    pub emulator: Option<EmulatorNode>,
 }
 
 impl DevAccess {

@@ -15,12 +15,13 @@ use bascule_ingress::listener::anonymous::Authentication;
 use bascule_ingress::listener::grpc::ListenerOptions;
 use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
-use bascule_model::ambient::Clock;
+use bascule_model::ambient::{Clock, Spawn};
 use bascule_model::name::AccountId;
 use bascule_view::store::ViewStore;
 
 use crate::EndpointOptions;
 use crate::dev::claim::Claim;
+use crate::dev::nodes::NodeState;
 use crate::dev::{DevAccess, HEALTH_PATH, fire, may_be_from_web_page, may_be_unsigned_from_web_page, recorded, reset};
 use crate::errors::AwsError;
 use crate::limits::HOST_LIMIT_BYTES;
@@ -153,10 +154,12 @@ async fn route(service: AwsService, context: &Context, request: &Request) -> Res
 pub(crate) struct Endpoint {
     pub(crate) request_memory: MemoryBudget,
     response_memory: MemoryBudget,
-    api: Arc<SignedApi>,
+    pub(crate) api: Arc<SignedApi>,
     region: String,
-    dev: Option<DevAccess>,
-    views: Arc<ViewStore>,
+    pub(crate) dev: Option<DevAccess>,
+    pub(crate) emulated: NodeState,
+    pub(crate) views: Arc<ViewStore>,
+    pub(crate) spawn: Arc<dyn Spawn>,
     web_identities: WebIdentities,
     replays: Mutex<ReplayCache>,
     clock: Arc<dyn Clock>,
@@ -190,6 +193,8 @@ impl Endpoint {
             replays: Mutex::default(),
             region,
             dev,
+            emulated: NodeState::default(),
+            spawn: Arc::clone(&listener.spawn),
             views: Arc::clone(&listener.services.view_store),
             clock,
             auditor: Arc::clone(listener.stack.auditor()),
@@ -267,7 +272,7 @@ impl Endpoint {
             return Err(from_web_page());
         }
         if request.path == reset::PATH {
-            let result = Box::pin(reset::handle(self.dev.as_ref(), (&self.api, &self.views), client, request)).await?;
+            let result = Box::pin(reset::handle(self, client, request)).await?;
             return Ok((None, Ok(result)));
         }
         if let Some(dev) = self.emulator().filter(|_| request.path == HEALTH_PATH) {
@@ -278,7 +283,7 @@ impl Endpoint {
             return Ok((None, Ok(Box::pin(fire::handle(self.emulator(), &self.api, request)).await?)));
         }
         if request.path == recorded::PATH {
-            return Ok((None, Ok(recorded::handle(&self.api)?)));
+            return Ok((None, Ok(recorded::handle(self)?)));
         }
         if let Some(params) = WebIdentities::parameters(request) {
             let result = Box::pin(self.web_identities.assume_role(&self.api, client, params, request_id)).await?;
@@ -338,9 +343,6 @@ impl Endpoint {
             "" => AwsService::addressed(request).ok_or_else(no_operation)?,
             name => AwsService::signed(request, name)?,
         };
-        if let Some(region) = dev.emulator.as_ref().filter(|_| !matches!(service, AwsService::Iam | AwsService::Sts)) {
-            region.follow(&self.views, &claim.region).await?;
-        }
         if !dev.handles(&claim.key_id) {
             return Ok(None);
         }
@@ -360,7 +362,13 @@ impl Endpoint {
         let verify = |secret: &str| signature.verify(secret) && request.discarded_body.is_none();
         let caller = match self.dev.as_ref().filter(|dev| dev.handles(key_id)) {
             Some(dev) => Box::pin(dev.authenticate(&self.api, client, &signature)).await?,
-            None => self.api.authenticate(client, key_id, session_token, verify).await?,
+            None => match self.emulator_node().filter(|node| node.number > 0) {
+                Some(node) => {
+                    let first = node.emulator.first()?;
+                    self.api.adopt(&Box::pin(first.api.authenticate(client, key_id, session_token, verify)).await?)?
+                }
+                None => self.api.authenticate(client, key_id, session_token, verify).await?,
+            },
         };
         if let Some(attempt) = Attempt::of(request, &signature) {
             let owner = self.owner(caller.scope().account());

@@ -42,6 +42,7 @@ use bascule_ingress::listener::https::{self, HttpHandler};
 use bascule_keyring::mac::IndexKey;
 use bascule_oidc::kubernetes::KubernetesApi;
 
+pub use dev::nodes::{Emulator, EmulatorHost, EmulatorNode};
 pub use dev::region::EmulatorRegion;
 pub use dev::{DEV_ACCESS_KEY_ID, DevAccess};
 
@@ -61,8 +62,11 @@ pub struct EndpointOptions {
 
 /// Serves until `stop` is set, then returns when the requests in progress have finished.
 pub async fn serve(listener: ListenerOptions, options: EndpointOptions, stop: watch::Receiver<bool>) {
-    let allows_plain = options.dev.as_ref().is_some_and(|dev| dev.emulator.is_some());
     let endpoint = Arc::new(dispatch::Endpoint::new(&listener, options));
+    let allows_plain = endpoint.emulator_node().is_some();
+    if let Some(node) = endpoint.emulator_node() {
+        node.emulator.register(node.number, &endpoint);
+    }
     let handler: HttpHandler = Box::new(move |stream, client, authentication| {
         Box::pin(connection::serve(Arc::clone(&endpoint), stream, client, authentication))
     });

@@ -43,3 +43,5 @@ pub(crate) const CLOUDEVENT_LIMIT_ATTRIBUTES: usize = 64;
 pub(crate) const STATE_REASON_LIMIT_CHARS: usize = 512;
 /// Pages that one `ListPipes` reads to find pipes that match its filters. It then returns a short page with a token.
 pub(crate) const PIPES_LISTING_LIMIT_PAGES: usize = 20;
+/// Regions in which the emulator has resources at the same time. Each takes a node, and AWS has fewer.
+pub(crate) const EMULATOR_LIMIT_REGIONS: usize = 64;

@@ -259,15 +259,20 @@ pub struct Dev {
     /// gRPC port is changed].
     #[arg(long, value_name = "ADDRESS:PORT")]
     pub aws: Option<SocketAddr>,
-    /// Stand in for AWS in tests, without protection: accept plain HTTP, unsigned calls, made-up credentials and roles,
-    /// any region, and `POST` to `/_bascule/reset` and `/_bascule/fire`. `--aws` may then be any address, and whoever
-    /// reaches it is the administrator.
+    /// Stand in for AWS in tests, without protection. `--aws` may then be any address, and whoever reaches it is the
+    /// administrator.
     ///
-    /// The AWS port also serves HTTPS, and refuses requests from web pages. The other listeners stay on loopback.
-    /// `AssumeRole` for a made-up role returns the administrator's credentials. Callers in other regions share the
-    /// emulator's resources. `--set node.region=eu-west-1` fixes the region, for any region other than `us-east-1`.
+    /// The AWS port then accepts plain HTTP, unsigned calls, and made-up credentials and roles. It refuses requests from
+    /// web pages. `POST /_bascule/reset` deletes all resources, and `POST /_bascule/fire?arn=ARN` runs a schedule.
+    ///
+    /// Each region has its own resources. If `node.region` is set to another region than `us-east-1`, all callers share
+    /// that one.
     #[arg(long)]
     pub emulator: bool,
+    /// Run `bascule apply` on this folder before the node is ready, and after each reset of the emulator. The CLI must
+    /// be in the same folder as this program, and the sandbox then lets the node run programs.
+    #[arg(long, value_name = "DIR")]
+    pub apply: Option<PathBuf>,
     /// Override a setting; takes precedence over the environment. Can be repeated.
     #[arg(long, value_name = "SECTION.KEY=VALUE")]
     pub set: Vec<String>,

@@ -86,8 +86,9 @@ fn dispatch(arguments: Arguments) -> Result<(), Error> {
     match arguments.verb {
         Some(Verb::Init(configured)) => init(configured),
         Some(Verb::Join(args)) => join(args),
-        Some(Verb::Dev(Dev { data, grpc, admin, aws, emulator, set })) => {
-            dev::dev(DevOptions { folder: data, grpc, admin, aws, emulator, set }, variables()?, read_injected_fault()?)
+        Some(Verb::Dev(Dev { data, grpc, admin, aws, emulator, apply, set })) => {
+            let options = DevOptions { folder: data, grpc, admin, aws, emulator, apply, set };
+            dev::dev(options, variables()?, read_injected_fault()?)
         }
         Some(Verb::Check(Check { configured, offline })) => check(sources(configured)?, offline),
         Some(Verb::Backup(verb)) => write_stdout(&backup::run(verb, variables()?)?),

@@ -6,7 +6,7 @@
 
 mod api_destination;
 mod aws;
-mod event_bus;
+pub(crate) mod event_bus;
 #[cfg(test)]
 mod example;
 mod forwarder;

@@ -1,11 +1,13 @@
 //! Keeps what the emulator's targets in AWS would have received.
 //!
 //! In: attempts for targets whose route is `Recorded`.
-//! Out: the latest of those deliveries.
-//! Never: contacts anybody, writes to a disk, or exists on a node that is not the emulator.
+//! Out: the latest of those deliveries. A bus in another of the emulator's regions also gets its events.
+//! Never: contacts anybody outside the emulator, or exists on a node that is not the emulator.
+
+mod other_region;
 
 use std::collections::VecDeque;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
@@ -23,9 +25,14 @@ use crate::limits::{RECORDED_LIMIT_BYTES, RECORDED_LIMIT_DELIVERIES};
 use crate::message_key;
 use crate::outcome::AttemptOutcome;
 
+pub use other_region::{FindRegion, OtherRegion};
+
 /// The latest deliveries. When it is full, it drops the oldest.
 #[derive(Default)]
-pub struct Recorder(Mutex<Records>);
+pub struct Recorder {
+    records: Mutex<Records>,
+    find_region: OnceLock<FindRegion>,
+}
 
 #[derive(Default)]
 struct Records {
@@ -36,21 +43,26 @@ struct Records {
 }
 
 impl Recorder {
+    /// Lets events go on to the emulator's other regions. Only the first call counts.
+    pub fn connect(&self, find_region: FindRegion) {
+        drop(self.find_region.set(find_region));
+    }
+
     /// The deliveries from one bus, or from all, oldest first.
     #[must_use]
     pub fn list(&self, bus: Option<Uid>) -> Vec<Arc<RecordedDelivery>> {
-        let records = self.0.lock();
+        let records = self.records.lock();
         let selected = records.kept.iter().filter(|(from, _)| bus.is_none_or(|bus| bus == *from));
         selected.map(|(_, delivery)| Arc::clone(delivery)).collect()
     }
 
     /// Forgets all deliveries, and counts from 1 again.
     pub fn clear(&self) {
-        *self.0.lock() = Records::default();
+        *self.records.lock() = Records::default();
     }
 
     fn add(&self, bus: Uid, mut delivery: RecordedDelivery) {
-        let mut records = self.0.lock();
+        let mut records = self.records.lock();
         records.last_sequence += 1;
         delivery.sequence = records.last_sequence;
         records.bytes += size_bytes(&delivery);
@@ -97,7 +109,15 @@ fn size_bytes(delivery: &RecordedDelivery) -> usize {
 
 impl Invoker for Recorder {
     fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
-        Box::pin(std::future::ready(self.record(target, &invocation).err().unwrap_or(AttemptOutcome::Accepted)))
+        Box::pin(async move {
+            let region = self.find_region.get().and_then(|find| find(target.arn.region()));
+            let forwarded = match region {
+                Some(region) => Box::pin(region.forward(&invocation)).await,
+                None => None,
+            };
+            let failure = forwarded.filter(|outcome| *outcome != AttemptOutcome::Accepted);
+            failure.or_else(|| self.record(target, &invocation).err()).unwrap_or(AttemptOutcome::Accepted)
+        })
     }
 
     fn check<'a>(&'a self, _: &'a View, _: &'a Arc<Lane>) -> PortFuture<'a, Result<String, AttemptOutcome>> {

@@ -32,7 +32,7 @@ pub async fn replace(nodes: &mut Nodes, number: u64, program: &Path) -> Outcome 
 }
 
 /// Sends control calls, puts and receives to every node to exercise forwarding. `when` makes resource names unique.
-async fn everybody_works(nodes: &Nodes, when: &str) -> Outcome {
+pub async fn everybody_works(nodes: &Nodes, when: &str) -> Outcome {
     let mut control_index = 0;
     for number in nodes.numbers() {
         let client = nodes.client(number).await?;

@@ -1,8 +1,6 @@
-//! Lets an empty emulator move to the region of its callers, so that ARNs and events have the region that tests expect.
+//! Lets an empty node of the emulator move to the region of its callers, so that ARNs and events have that region.
 //!
-//! IAM resources and keys do not count as content. Once the emulator stays, callers in other regions share its
-//! resources, with its ARNs. Audit records keep the first region. `--set node.region=eu-west-1` keeps the emulator in
-//! that region, which works for any region other than `us-east-1`.
+//! IAM resources do not count as content. Audit records keep the first region.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -12,11 +10,12 @@ use tokio::time::timeout;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_model::arn::is_region;
+use bascule_view::View;
 use bascule_view::store::ViewStore;
 
 use crate::dev::DEADLINE;
 
-/// The region of the emulator.
+/// The region of one of the emulator's nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EmulatorRegion {
     /// Where it is until it moves.
@@ -32,10 +31,10 @@ impl EmulatorRegion {
         views.emulate(kept.as_deref().filter(|region| is_region(region)).unwrap_or(&self.first));
     }
 
-    /// Moves to the region of a request, unless resources exist whose ARNs would change.
-    pub(crate) async fn follow(&self, views: &ViewStore, region: &str) -> Result<(), Refusal> {
-        let is_there = || views.current().cluster.as_ref().is_none_or(|cluster| cluster.scope.region() == region);
-        let Some(file) = self.file.clone().filter(|_| !is_there() && is_region(region)) else { return Ok(()) };
+    /// Moves to a region, unless resources exist whose ARNs would change.
+    pub(crate) async fn move_to(&self, views: &ViewStore, region: &str) -> Result<(), Refusal> {
+        let is_there = || is_in(&views.current(), region);
+        let Some(file) = self.file.as_ref().filter(|_| !is_there()) else { return Ok(()) };
         if views.current().has_regional_resources() {
             return Ok(());
         }
@@ -43,9 +42,12 @@ impl EmulatorRegion {
         fs::write(file, region).map_err(failed)?;
         let mut changes = views.changes();
         views.emulate(region);
-        tracing::info!(region, "the emulator has moved to the region of its caller");
-        // A caller in a third region may move it on at once.
-        drop(timeout(DEADLINE / 10, changes.wait_for(|_| is_there())).await);
-        Ok(())
+        tracing::info!(region, file = %file.display(), "a node of the emulator has moved to another region");
+        let moved = timeout(DEADLINE, changes.wait_for(|_| is_there())).await.is_ok_and(|changed| changed.is_ok());
+        moved.then_some(()).ok_or_else(|| Refusal::new(Reason::Internal, format!("cannot move to the region {region}")))
     }
+}
+
+pub(crate) fn is_in(view: &View, region: &str) -> bool {
+    view.cluster.as_ref().is_some_and(|cluster| cluster.scope.region() == region)
 }

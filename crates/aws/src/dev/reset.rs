@@ -1,7 +1,6 @@
-//! The emulator's reset call, which deletes the resources of all accounts and replaces their default buses.
+//! The emulator's reset call, which deletes the resources of all accounts and regions, and replaces their default buses.
 
-use std::sync::Arc;
-
+use futures_util::future::join_all;
 use http::Method;
 
 use bascule_api::admin::v1 as admin;
@@ -13,10 +12,11 @@ use bascule_ingress::signed::{SignedApi, SignedCaller};
 use bascule_ingress::stack::ClientInfo;
 use bascule_model::policy::PolicyKind;
 use bascule_oidc::PROVIDER_KIND;
-use bascule_view::store::ViewStore;
 use bascule_view::{Bus, View};
 
-use crate::dev::{ACCOUNT_ROLE, DEADLINE, DevAccess};
+use crate::dev::nodes::EmulatorNode;
+use crate::dev::{ACCOUNT_ROLE, DEADLINE};
+use crate::dispatch::Endpoint;
 use crate::errors::AwsError;
 use crate::service::{Request, Response, respond};
 
@@ -29,13 +29,8 @@ macro_rules! call {
     };
 }
 
-pub(crate) async fn handle(
-    dev: Option<&DevAccess>,
-    (api, views): (&Arc<SignedApi>, &ViewStore),
-    client: &ClientInfo,
-    request: &Request,
-) -> Result<Response, AwsError> {
-    let Some(dev) = dev.filter(|dev| dev.emulator.is_some()) else {
+pub(crate) async fn handle(endpoint: &Endpoint, client: &ClientInfo, request: &Request) -> Result<Response, AwsError> {
+    let Some(EmulatorNode { emulator, .. }) = endpoint.emulator_node() else {
         return Err(AwsError::new(
             404,
             "UnknownOperationException",
@@ -45,6 +40,21 @@ pub(crate) async fn handle(
     if request.method != Method::POST {
         return Err(AwsError::new(403, "AccessDenied", "Reset must be a POST request."));
     }
+    let _paused = emulator.pause().await;
+    let endpoints = emulator.endpoints()?;
+    let resets = endpoints.iter().map(|node| node.own_call(client, "Reset", Box::pin(reset_node(node, client))));
+    join_all(resets.collect::<Vec<_>>()).await.into_iter().collect::<Result<(), _>>()?;
+    endpoints.iter().filter_map(|node| node.api.recorder()).for_each(|recorder| recorder.clear());
+    emulator.after_reset().await?;
+    tracing::info!("emulator reset");
+    Ok(respond("application/json", "{}\n"))
+}
+
+async fn reset_node(endpoint: &Endpoint, client: &ClientInfo) -> Result<(), Refusal> {
+    let (Some(dev), Some(EmulatorNode { region, .. })) = (&endpoint.dev, endpoint.emulator_node()) else {
+        return Ok(());
+    };
+    let api = &endpoint.api;
     let view = api.view()?;
     if !api.can_replace_default_bus() {
         // The folder is from an earlier release. Replacing a bus needs the feature level of this one.
@@ -83,14 +93,7 @@ pub(crate) async fn handle(
         delete_key_aliases(caller, &view).await?;
         delete_iam(caller, &view, kept_user).await?;
     }
-    if let Some(recorder) = api.recorder() {
-        recorder.clear();
-    }
-    if let Some(region) = &dev.emulator {
-        region.follow(views, &region.first).await?;
-    }
-    tracing::info!("emulator reset");
-    Ok(respond("application/json", "{}\n"))
+    region.move_to(&endpoint.views, &region.first).await
 }
 
 async fn delete_users_of_buses(caller: &SignedCaller, view: &View) -> Result<(), Refusal> {

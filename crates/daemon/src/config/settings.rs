@@ -45,6 +45,8 @@ pub struct Settings {
     pub dev_access: Option<bascule_aws::DevAccess>,
     /// The folder of `basculed dev`.
     pub dev_folder: Option<PathBuf>,
+    /// Whether `basculed dev` runs the CLI, for `--apply`.
+    pub dev_runs_cli: bool,
     /// `[sandbox]`.
     pub sandbox: SandboxConfig,
     /// `[listen]`.
@@ -269,6 +271,7 @@ pub fn build(values: LayeredValues) -> Result<Settings, InvalidConfig> {
         (Some(node), problems) if problems.is_empty() => Ok(Settings {
             dev_access: None,
             dev_folder: None,
+            dev_runs_cli: false,
             sandbox,
             node,
             listen,

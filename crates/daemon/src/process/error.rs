@@ -171,6 +171,22 @@ pub enum Error {
         /// The folder.
         folder: PathBuf,
     },
+    /// The folder of `dev --apply` was not applied.
+    #[error("the folder `{}` of `--apply` was not applied: {why}", folder.display())]
+    NotApplied {
+        /// The folder.
+        folder: PathBuf,
+        /// What the CLI said, or why it did not run.
+        why: String,
+    },
+    /// The node of one of the emulator's regions failed.
+    #[error("the emulator's node in `{}` failed: {why}", folder.display())]
+    EmulatorNode {
+        /// The node's folder.
+        folder: PathBuf,
+        /// Its error, with advice.
+        why: String,
+    },
     /// `dev` was given a non-loopback listen address.
     #[error("`{address}` is not a loopback address: `basculed dev` listens only on loopback")]
     NotLoopback {
@@ -448,6 +464,7 @@ impl Error {
             | Self::IdentityMismatch { .. }
             | Self::NotLoopback { .. }
             | Self::ProductionFolder { .. }
+            | Self::NotApplied { .. }
             | Self::LogFileRefused { .. }
             | Self::LogFolderInside { .. }
             | Self::Keys(_)
@@ -489,6 +506,7 @@ impl Error {
             | Self::Panicked { .. }
             | Self::TaskExited(_)
             | Self::NotReady { .. }
+            | Self::EmulatorNode { .. }
             | Self::ShutdownTimeout => EXIT_FAILURE,
         }
     }

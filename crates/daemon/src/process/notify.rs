@@ -17,6 +17,9 @@ pub struct SystemdNotifier {
 }
 
 impl SystemdNotifier {
+    /// Sends nothing.
+    pub const NONE: &'static Self = &Self { to: None };
+
     /// Returns the notifier of this process. The first call opens its socket.
     pub fn of_process() -> &'static Self {
         static NOTIFIER: OnceLock<SystemdNotifier> = OnceLock::new();

@@ -15,6 +15,9 @@ use bascule_model::time::{BootMillis, Millis};
 
 use crate::limits::BLOCKING_LIMIT_THREADS;
 
+/// What Linux usually gives the main thread, whose work other threads may have to do.
+const MAIN_STACK_BYTES: usize = 8 * 1_024 * 1_024;
+
 /// The clock and source of randomness that are passed to the other crates.
 #[derive(Clone)]
 pub struct Env {
@@ -236,6 +239,17 @@ pub fn within<T: Send + 'static>(
     let (done, result) = std::sync::mpsc::channel();
     thread::Builder::new().spawn(move || drop(done.send(work())))?;
     result.recv_timeout(limit).ok().transpose()
+}
+
+/// Runs work on a thread of its own.
+///
+/// # Errors
+/// Fails if no thread can be started.
+pub fn thread<T: Send + 'static>(
+    name: &str,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> std::io::Result<thread::JoinHandle<T>> {
+    thread::Builder::new().name(name.to_owned()).stack_size(MAIN_STACK_BYTES).spawn(work)
 }
 
 /// Builds a multi-threaded runtime whose threads are called `name`.

@@ -5,7 +5,9 @@
 //! Out: a running node, and the files that clients need to reach it.
 //! Never: a listener outside loopback, except for the emulator's AWS endpoint.
 
+mod apply;
 mod aws_env;
+mod regions;
 
 use std::fs;
 use std::io::Write;
@@ -13,7 +15,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use bascule_aws::{DevAccess, EmulatorRegion};
+use bascule_aws::{DevAccess, Emulator, EmulatorNode, EmulatorRegion};
 use bascule_ingress::logins::ConsoleLinks;
 use bascule_ingress::signed::Login;
 use bascule_model::ambient::{Clock, Entropy};
@@ -31,6 +33,8 @@ use crate::process::fault_injection::InjectedFault;
 use crate::process::health;
 use crate::process::system::System;
 use crate::services::cluster_init::ADMINISTRATOR;
+use crate::startup::dev::apply::Apply;
+use crate::startup::dev::regions::Host;
 use crate::startup::run::{self, RunOptions};
 use crate::trust::certificates::{self, AUTHORITY, CertIssuer, RECEIVER, WriteMode};
 
@@ -42,6 +46,10 @@ const CONTEXT: &str = "context.toml";
 const ADDRESSES: &str = "addresses";
 /// An empty file that is written before anything else, so that even an interrupted first start leaves it.
 const DEV_MARKER: &str = "development";
+/// An empty file that `dev` leaves in a folder that it has not created, which then looks like its own otherwise.
+const PRODUCTION_MARKER: &str = "production";
+/// Holds the region that a node of the emulator has moved to.
+const REGION_FILE: &str = "region";
 const DEFAULT_REGION: &str = "us-east-1";
 const LOOPBACK: &str = "127.0.0.0/8 account=*,::1/128 account=*";
 /// Also the networks of containers. The metadata services of clouds lie outside these.
@@ -68,6 +76,8 @@ pub struct DevOptions {
     pub aws: Option<SocketAddr>,
     /// Whether to be the unprotected emulator.
     pub emulator: bool,
+    /// A folder of resources to start with.
+    pub apply: Option<PathBuf>,
     /// Setting overrides, as `section.key=value`.
     pub set: Vec<String>,
 }
@@ -97,31 +107,36 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
             return Err(Error::NotLoopback { address });
         }
     }
-    if !is_production(&home.path) {
-        let marker = home.path.join(DEV_MARKER);
-        fs::write(&marker, "").map_err(file("written", &marker))?;
-    } else if options.emulator {
+    let apply = options.apply.as_deref().map(|folder| Apply::new(folder, &settings)).transpose()?;
+    let is_production = is_production(&home.path);
+    if is_production && options.emulator {
         return Err(Error::ProductionFolder { folder: home.path.clone() });
     }
+    let marker = home.path.join(if is_production { PRODUCTION_MARKER } else { DEV_MARKER });
+    fs::write(&marker, "").map_err(file("written", &marker))?;
     let restored = file_copies::restore(&settings.node.data);
     let folder = open(&settings)?;
     let secret = aws_env::secret(&home.path)?;
     settings.dev_folder = Some(home.path.clone());
     let (path, scope, is_emulator) = (home.path.clone(), folder.identity()?.scope, options.emulator);
-    let file = (scope.region() == DEFAULT_REGION).then(|| path.join("region"));
-    let emulator = is_emulator.then(|| EmulatorRegion { first: scope.region().to_owned(), file });
-    settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator });
-    let bound: run::OnBound =
-        Box::new(move |addresses, links| print_next_steps(&path, (&scope, is_emulator), addresses, links));
-    run::run(RunOptions {
-        settings,
-        sources,
-        folder,
-        restored,
-        loss: LossPolicy::Refuse,
-        injected_fault,
-        bound: Some(bound),
-    })
+    let host = Arc::new(Host::new(&path, &sources, secret.clone(), apply.clone()));
+    let emulator = is_emulator.then(|| Emulator::new(Arc::clone(&host) as _));
+    let file = (scope.region() == DEFAULT_REGION).then(|| path.join(REGION_FILE));
+    let region = EmulatorRegion { first: scope.region().to_owned(), file };
+    let node = emulator.clone().map(|emulator| EmulatorNode { number: 0, region, emulator });
+    settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: node });
+    settings.dev_runs_cli = apply.is_some();
+    let further = Arc::clone(&host);
+    let bound: run::OnBound = Box::new(move |addresses, links| {
+        write_context(&path, addresses)?;
+        emulator.iter().try_for_each(|emulator| further.resume(emulator))?;
+        apply.iter().try_for_each(|apply| apply.run(&path.join(CONTEXT)))?;
+        print_next_steps(&path, (&scope, is_emulator), addresses, links)?;
+        emulator.iter().for_each(|emulator| emulator.set_ready());
+        Ok(())
+    });
+    let (loss, bound) = (LossPolicy::Refuse, Some(bound));
+    run::run(RunOptions { settings, sources, folder, restored, loss, injected_fault, bound }).and(host.stop())
 }
 
 /// Whether the folder has a node's data that `dev` did not create. Earlier releases wrote no [`DEV_MARKER`], but only `dev`
@@ -129,7 +144,7 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
 fn is_production(home: &Path) -> bool {
     let has_data = fs::read_dir(home.join(DATA)).is_ok_and(|mut entries| entries.next().is_some());
     let is_of_dev = home.join(DEV_MARKER).exists() || home.join(PKI).join(RECEIVER).exists();
-    (has_data && !is_of_dev) || home.join(data_dir::IDENTITY).exists()
+    (has_data && (!is_of_dev || home.join(PRODUCTION_MARKER).exists())) || home.join(data_dir::IDENTITY).exists()
 }
 
 /// Takes the usual port only next to the default gRPC port, so that several nodes can run without more flags.
@@ -223,15 +238,24 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
     }
 }
 
-/// Writes the context file and prints the next steps.
+/// Writes the files that say where the node listens.
+fn write_context(home: &Path, addresses: &run::BoundAddresses) -> Result<(), Error> {
+    let path = home.join(ADDRESSES);
+    fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
+    let context = home.join(CONTEXT);
+    let endpoint = forms::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
+    let text = certificates::context(&endpoint, &format!("{PKI}/"));
+    let next = home.join("context.toml.next");
+    data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))
+}
+
+/// Writes the file for AWS clients, and prints the next steps.
 fn print_next_steps(
     home: &Path,
     (scope, is_emulator): (&Scope, bool),
     addresses: &run::BoundAddresses,
     links: Option<&ConsoleLinks>,
 ) -> Result<(), Error> {
-    let path = home.join(ADDRESSES);
-    fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
     let write_env = |aws| {
         let (aws, authority) = (health::reachable(aws), home.join(PKI).join(AUTHORITY));
         let steps = aws_env::write(home, &format!("https://{aws}"), scope.region(), &authority);
@@ -239,10 +263,6 @@ fn print_next_steps(
     };
     let aws_steps = addresses.aws.map(write_env).transpose()?.unwrap_or_default();
     let context = home.join(CONTEXT);
-    let endpoint = forms::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
-    let text = certificates::context(&endpoint, &format!("{PKI}/"));
-    let next = home.join("context.toml.next");
-    data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
     let owner = (scope.account(), Accounts { count: 1, management: scope.account() });
     let link = links.and_then(|links| {

@@ -378,6 +378,6 @@ fn delivery_service(
 
 fn start_views(settings: &Settings, runtimes: &Runtimes) -> Arc<ViewStore> {
     let views = ViewStore::start(runtimes.tasks());
-    settings.dev_access.iter().flat_map(|dev| &dev.emulator).for_each(|region| region.start(&views));
+    settings.dev_access.iter().flat_map(|dev| &dev.emulator).for_each(|node| node.region.start(&views));
     views
 }

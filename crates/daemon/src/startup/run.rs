@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use opentelemetry::metrics::Counter;
 use tokio::net::TcpListener;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
 
 use bascule_ingress::audit::Auditor;
@@ -67,7 +67,7 @@ pub struct RunOptions {
     pub loss: LossPolicy,
     /// The injected fault, if any.
     pub injected_fault: InjectedFault,
-    /// Called once with the bound addresses, before the ready line is printed.
+    /// Called once with the bound addresses, when the API serves calls but the node is not yet reported as ready.
     pub bound: Option<OnBound>,
 }
 
@@ -115,13 +115,30 @@ pub fn run(options: RunOptions) -> Result<(), Error> {
     }
 }
 
+/// Runs another node in the process, with its log and sandbox, until the sender of `stop` is dropped.
+///
+/// # Errors
+/// Fails like [`run`], but logs no cause, and never restarts the node.
+pub fn run_further(mut options: RunOptions, stop: oneshot::Receiver<()>) -> Result<(), Error> {
+    let env = Env { clock: Arc::new(System), entropy: Arc::new(System) };
+    run_once(&mut options, &env, Driver::Channel(stop), &mut RunState::default()).map(drop)
+}
+
+/// What controls a node.
+enum Driver {
+    /// The node gets the process's signals, sets its log level, and reports to stdout and systemd.
+    Process(LogLevelHandle),
+    /// The node stops when the sender is dropped.
+    Channel(oneshot::Receiver<()>),
+}
+
 /// Runs the node, restarting it after a full disk or damage. Returns the name of the stop signal.
 fn run_with_restarts(mut options: RunOptions, env: &Env, levels: &LogLevelHandle) -> Result<&'static str, Error> {
     sandbox::enter(&options.settings, options.sources.file.as_deref())?;
     loop {
         removal::check(options.folder.path())?;
         let mut state = RunState::default();
-        let error = match run_once(&mut options, env, levels, &mut state) {
+        let error = match run_once(&mut options, env, Driver::Process(levels.clone()), &mut state) {
             Ok(signal) => return Ok(signal),
             Err(error) => error,
         };
@@ -170,12 +187,7 @@ struct RunState {
     is_still_open: bool,
 }
 
-fn run_once(
-    options: &mut RunOptions,
-    env: &Env,
-    levels: &LogLevelHandle,
-    state: &mut RunState,
-) -> Result<&'static str, Error> {
+fn run_once(options: &mut RunOptions, env: &Env, driver: Driver, state: &mut RunState) -> Result<&'static str, Error> {
     let refused = |source| Error::System { what: "a runtime", source };
     let main = system::runtime("bascule-main", None).map_err(refused)?;
     let raft = system::runtime("bascule-raft", Some(system::raft_threads(&main))).map_err(refused)?;
@@ -183,7 +195,7 @@ fn run_once(
     let handles = (main.handle().clone(), raft.handle().clone());
     let runtimes = Runtimes { main: handles.0, raft: handles.1, monitor: monitor.clone(), ending: ending.clone() };
     let node_run = NodeRun { options, runtimes };
-    let result = main.block_on(Box::pin(node_run.run((env.clone(), levels.clone()), state)));
+    let result = main.block_on(Box::pin(node_run.run((env.clone(), driver), state)));
     if ending.cause() == Some(&GroupStopCause::Removed) {
         removal::record(options.folder.path());
     }
@@ -217,7 +229,8 @@ struct NodeRun<'a> {
 /// Process-level facilities that exist independently of the node's services.
 struct ProcessContext {
     env: Env,
-    levels: LogLevelHandle,
+    /// Only the node that the process's signals control has it.
+    levels: Option<LogLevelHandle>,
     notify: &'static SystemdNotifier,
     metrics: Arc<MetricsRegistry>,
     readiness: Arc<Readiness>,
@@ -269,12 +282,14 @@ struct RestartChecks {
 }
 
 impl NodeRun<'_> {
-    async fn run(mut self, (env, levels): (Env, LogLevelHandle), state: &mut RunState) -> Result<&'static str, Error> {
-        let mut signals = Signals::catch()?;
+    async fn run(mut self, (env, driver): (Env, Driver), state: &mut RunState) -> Result<&'static str, Error> {
+        let (mut signals, levels, notify) = match driver {
+            Driver::Process(levels) => (Signals::catch()?, Some(levels), SystemdNotifier::of_process()),
+            Driver::Channel(stop) => (Signals::Channel(Some(stop)), None, SystemdNotifier::NONE),
+        };
         let metrics = Arc::new(MetricsRegistry::start()?.showing_names(self.options.settings.listen.admin_bus_metrics));
         metrics::watch_process(&metrics.meter(), Arc::clone(&env.clock));
         bascule_telemetry::process_metrics::watch(&metrics.meter(), env.clock.wall());
-        let notify = SystemdNotifier::of_process();
         let (readiness, revocations, auditor) = Default::default();
         let context = ProcessContext { env, levels, notify, metrics, readiness, revocations, auditor };
         let (admin, stop_admin) = self.start_admin(&context).await?;
@@ -304,11 +319,13 @@ impl NodeRun<'_> {
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
-        let checks = self.watch_readiness(&context, &started);
         if let Some(bound) = self.options.bound.take() {
             bound(&addresses, started.running_node.api.console_links.as_deref())?;
         }
-        self.print_ready(&addresses);
+        let checks = self.watch_readiness(&context, &started);
+        if context.levels.is_some() {
+            self.print_ready(&addresses);
+        }
         context.notify.ready();
         let ended = tokio::select! {
             ended = self.serve(&mut signals, &context, &started, &checks) => ended,
@@ -563,7 +580,7 @@ impl NodeRun<'_> {
                 next.tls.seal = self.options.settings.seal().clone();
                 next.tls.signers = self.options.settings.tls.signers.clone();
                 let rest = changed_sections(&self.options.settings, &next);
-                context.levels.set(next.log.level);
+                context.levels.iter().for_each(|levels| levels.set(next.log.level));
                 tracing::info!(from = %next.log.level, "log level set");
                 let replaced = tls.replace(bootstrap::source(&next.tls));
                 if replaced.is_ok() {

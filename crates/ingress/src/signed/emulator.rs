@@ -16,11 +16,13 @@ use bascule_statemachine::codec::control::{Bus, Command, Kind};
 use bascule_statemachine::control::reply::Outcome;
 use bascule_statemachine::level::Feature;
 use bascule_statemachine::ports::propose::ControlChange;
+use bascule_targets::recorder::OtherRegion;
 use bascule_view::View;
 
 use crate::errors;
 use crate::services::Services;
-use crate::signed::SignedApi;
+use crate::signed::{SignedApi, SignedCaller, invalid_credentials};
+use crate::stack::{Signer, Subject};
 
 impl SignedApi {
     /// Whether the feature level is high enough for [`Self::replace_default_bus`].
@@ -76,6 +78,35 @@ impl SignedApi {
             self.services.put.scheduled(&view, bus, rule, now).await
         };
         stored.map_err(|error| errors::write_error(&error))
+    }
+
+    /// This node as the destination of events from the emulator's other regions.
+    #[must_use]
+    pub fn as_other_region(&self) -> OtherRegion {
+        let Services { view_store, put, clock, .. } = &self.services;
+        OtherRegion { view: view_store.current(), put: Arc::clone(put), now: clock.wall() }
+    }
+
+    /// Returns this node's user or role that has the same ARN as a caller of another of the emulator's nodes.
+    ///
+    /// # Errors
+    /// [`Reason::AccessDenied`] if either node is not the emulator's. Otherwise as for unknown credentials.
+    pub fn adopt(self: &Arc<Self>, caller: &SignedCaller) -> Result<SignedCaller, Refusal> {
+        let (view, other) = (self.emulator_view()?, caller.api.emulator_view()?);
+        let mut signer = Signer::clone(caller.client.signer.as_deref().ok_or_else(invalid_credentials)?);
+        match &mut signer.subject {
+            Subject::Role(claims) => {
+                claims.role_uid = view.iam.role_of(&claims.role).ok_or_else(invalid_credentials)?.uid.0;
+                // It has the ids of the other node, which has just checked it.
+                claims.origin = None;
+            }
+            Subject::AccessKey(id) | Subject::UserSession { id, .. } => {
+                let (user, _) = other.iam.access_key(id).ok_or_else(invalid_credentials)?;
+                signer.subject = Subject::DevUser { account: user.account.number(), name: user.name.clone() };
+            }
+            Subject::DevUser { .. } => {}
+        }
+        self.caller(&view, &caller.client, Some(signer))
     }
 
     /// The time, but never the same twice: a second run with one due time would count as a repeat of the first.

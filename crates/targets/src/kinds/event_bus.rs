@@ -138,7 +138,7 @@ impl Invoker for BusInvoker {
 }
 
 /// Returns the new hop count, or the outcome if the hop limit is reached.
-fn next(hops: u32) -> Result<u32, AttemptOutcome> {
+pub(crate) fn next(hops: u32) -> Result<u32, AttemptOutcome> {
     if hops < HOPS_LIMIT_COUNT {
         return Ok(hops + 1);
     }
@@ -148,7 +148,7 @@ fn next(hops: u32) -> Result<u32, AttemptOutcome> {
 }
 
 /// Maps the result of a hop to a delivery outcome.
-fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
+pub(crate) fn to_outcome(hop: Result<(), EntryError>) -> AttemptOutcome {
     match hop {
         Ok(()) => AttemptOutcome::Accepted,
         Err(EntryError::NoBus(_)) => AttemptOutcome::missing("the bus"),

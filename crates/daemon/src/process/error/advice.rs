@@ -95,6 +95,8 @@ impl Error {
             | Self::Removed
             | Self::Excluded { .. }
             | Self::NotReady { .. }
+            | Self::NotApplied { .. }
+            | Self::EmulatorNode { .. }
             | Self::AlreadyReported { .. }
             | Self::ShutdownTimeout => "",
         }

@@ -28,7 +28,7 @@ pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Plan, Error
     let providers = key_providers::configured(settings)?;
     let strict = settings.sandbox.mode == SandboxMode::Strict;
     let loads_module = providers.iter().any(ProviderConfig::loads_module);
-    let allow_programs = !strict && loads_module;
+    let has_unknown_paths = !strict && loads_module && settings.sandbox.write_paths.is_empty();
     let mut created = vec![settings.key_folder.clone(), settings.audit.dir.clone()];
     created.extend(settings.delivery.log_folder.clone());
     // Rotation replaces the file, so a rule for the file itself would not last.
@@ -53,8 +53,8 @@ pub fn of(settings: &Settings, config_file: Option<&Path>) -> Result<Plan, Error
         created,
         readable: strict.then(|| readable(settings, config_file, &providers)),
         dev_parent: settings.dev_folder.as_deref().and_then(Path::parent).map(Path::to_owned),
-        allow_programs,
-        has_unknown_paths: allow_programs && settings.sandbox.write_paths.is_empty(),
+        allow_programs: !strict && (loads_module || settings.dev_runs_cli),
+        has_unknown_paths,
     })
 }
 
