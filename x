@@ -85,6 +85,7 @@ help() {
 ./x sizes            print the sizes of the crates, the longest files and the manual
 ./x sample SEED      print 100 random comments, errors and help texts for a readability check
 ./x arm64 ARGS       on x86-64, run cargo for arm64 Linux, with tests and programs under qemu; the output is in arm64/ of the build folder
+./x macos [ARGS]     run cargo check on the CLI for macOS, with Zig as the C compiler; ARGS go to cargo
 ./x cargo ARGS       run cargo with the compilers, RocksDB and build folder of the commands above
 
 Campaigns, `bench cluster` and `bench delivery` write their reports to reports/ in the build folder, below ~/.cache/bascule.
@@ -357,8 +358,8 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources scripts/build-dist scripts/copy-dependencies scripts/install-python scripts/sizes deploy/deb/* \
-        deploy/release/build deploy/release/checksums deploy/release/download-packages deploy/release/version \
+    shellcheck --external-sources scripts/build-dist scripts/check-macos scripts/copy-dependencies scripts/install-python scripts/sizes \
+        deploy/deb/* deploy/release/build deploy/release/checksums deploy/release/download-packages deploy/release/version \
         deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* \
         tests/browser/install scripts/site/build examples/shop/run examples/shop/database
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" clients/rust deploy/release tests/deployment
@@ -872,6 +873,13 @@ arm64)
     build_env
     arm64_env
     exec cargo "$@"
+    ;;
+macos)
+    setup
+    # The CLI does not use RocksDB, and this keeps `build_env` from compiling it.
+    ROCKSDB_LIB_DIR=unused
+    build_env
+    exec scripts/check-macos "$@"
     ;;
 check)
     PACKAGES="$PACKAGES shellcheck"

@@ -14,6 +14,7 @@ jobs:
           - ./x test --long
           - ./x released-client
           - ./x advisories
+          - ./x macos
           - ./x deployment
           - ./x release --out target/whole && ./x deployment --release target/whole -k 'test_release or test_image'
           - ./x bench limits
