@@ -64,6 +64,8 @@ help() {
                      run simulated clusters for M minutes; with --seeds, run that many and write no report
 ./x campaign releases
                      build the earlier releases from the git history; test their data, their CLIs and rolling upgrades
+./x campaign arm64 [DIR]
+                     run the arm64 programs of `./x dist arm64`, or those in DIR, under qemu: the demo, old data, and a mixed cluster
 ./x campaign fuzz [--minutes M]
                      fuzz the matcher under AddressSanitizer; failing inputs are kept
 ./x bench [NAME]     measure a release build against a peer or the machine's limit
@@ -490,6 +492,10 @@ campaign() {
         shift
         releases_campaign "$@"
     fi
+    if [ "${1:-}" = arm64 ]; then
+        arm64_campaign "${2:-}"
+        return
+    fi
     say "reports are written to $CARGO_TARGET_DIR/reports"
     if [ "${1:-}" = simulation ]; then
         shift
@@ -802,6 +808,27 @@ releases_campaign() {
     rm -rf "$run"
     # shellcheck disable=SC2046 # one word for each module
     tests $(modules_with ReleasedBinaries) test_kms_event_text "$@"
+}
+
+# `arm64_campaign [DIR]` runs the daemon with pages of 64 KiB, the largest that arm64 has, and the CLI with 16 KiB.
+arm64_campaign() {
+    (PACKAGES="libstdc++6-arm64-cross qemu-user" && packages)
+    arm64=${1:-$(./x dist arm64)}
+    arm64=$(env -C "$caller_folder" realpath -e "$arm64")
+    python_env
+    make_run_folder
+    exclusive programs
+    mkdir "$run/arm64"
+    for program in basculed:65536 bascule:16384; do
+        ln -s "$arm64/${program%:*}" "$run/arm64/${program%:*}.elf"
+        # shellcheck disable=SC2016 # the new script expands them
+        printf '#!/bin/sh\nexec qemu-aarch64 -L /usr/aarch64-linux-gnu -p %s "$0.elf" "$@"\n' "${program#*:}" >"$run/arm64/${program%:*}"
+        chmod +x "$run/arm64/${program%:*}"
+    done
+    BASCULED_ARM64="$run/arm64/basculed" cargo test --locked --workspace --test daemons releases::architectures
+    export BASCULED="$run/arm64/basculed" BASCULE="$run/arm64/bascule"
+    cargo test --locked --workspace --test daemons -- --test-threads 1 --nocapture releases::format_1 releases::recorded_folders
+    "$run/demo"
 }
 
 # Builds the programs and the Rust client's driver for the conformance suite.

@@ -30,6 +30,7 @@ jobs:
           - ./x campaign simulation
           - ./x campaign fuzz
           - ./x campaign releases
+          - ./x campaign arm64
     uses: ./.github/workflows/run.yml
     with:
       command: ${{ matrix.command }}

@@ -51,6 +51,23 @@ def test_a_reset_returns_to_the_folder_or_says_why_not(tmp_path, folder):
         (folder / "route.yaml").write_text("Queus: []")
         failed = node.send(b"", {}, "/_bascule/reset")
         assert failed.status == 500 and b"route.yaml" in failed.body
+        assert node.send(b"", {}, "/_bascule/health", "GET").status == 500
+        (folder / "route.yaml").write_text(ROUTE)
+        assert node.send(b"", {}, "/_bascule/reset").status == 200
+        assert node.send(b"", {}, "/_bascule/health", "GET").status == 200
+
+
+def test_the_folder_is_never_applied_to_the_region_of_a_caller(tmp_path, folder):
+    (folder / "route.yaml").write_text("Users: [{UserName: only}]")
+    moved, pinned = tmp_path / "moved", tmp_path / "pinned"
+    for home, flags in [(moved, []), (pinned, ["--apply", folder])]:
+        home.mkdir()
+        with Daemon(home, "--emulator", *flags, groups=1) as node:
+            node.client("sqs", region_name="eu-west-1").create_queue(QueueName="q")
+    with Daemon(pinned, "--emulator", "--apply", folder, groups=1) as node:
+        assert node.bascule("queue", "list")["Queues"] == []
+    with pytest.raises(AssertionError, match="has moved the emulator to eu-west-1"):
+        Daemon(moved, "--emulator", "--apply", folder, groups=1).__enter__()
 
 
 @pytest.mark.parametrize(

@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import signal
 import subprocess
 import urllib.parse
@@ -108,6 +109,10 @@ def test_regions_that_begin_together_keep_their_own_resources_until_a_reset(tmp_
         node.process.send_signal(signal.SIGTERM)
         assert node.process.wait(TIMEOUT_SECONDS) == 0
         assert node.process.stdout.read() == b""
+
+
+def test_a_name_that_no_region_has_means_the_default_region(emulator):
+    assert [f":{SECOND}:" in Inbox(client(emulator, "sqs", name)).arn for name in ("local", "eu-west1")] == [True] * 2
 
 
 def test_a_key_keeps_its_region(running):
@@ -218,3 +223,49 @@ def test_a_node_that_cannot_start_fails_only_its_region(tmp_path):
         assert [event["id"] for event in queue.bodies(1)] == [event_id]
         (node.folder / "regions").unlink()
         assert client(node, "events", SECOND).list_rules()["Rules"] == []
+
+
+def test_the_first_region_after_a_reset_gets_the_first_node_despite_an_old_long_poll(emulator):
+    queue = Inbox(client(emulator, "sqs", THIRD))
+    with ThreadPoolExecutor() as pool:
+        pool.submit(queue.sqs.receive_message, QueueUrl=queue.url, WaitTimeSeconds=3)
+        client(emulator, "sqs", THIRD).list_queues()
+        assert emulator.send(b"", {}, "/_bascule/reset").status == 200
+        assert Inbox(client(emulator, "sqs", SECOND)).arn in json.dumps(emulator.bascule("queue", "list"))
+
+
+def test_a_role_that_the_cli_changes_counts_in_a_region_without_requests(emulator):
+    iam, queue = client(emulator, "iam", FIRST), Inbox(client(emulator, "sqs", SECOND))
+    role = iam.create_role(RoleName="send", AssumeRolePolicyDocument=TRUST)["Role"]["Arn"]
+    route(emulator, SECOND, {"Arn": queue.arn, "RoleArn": role})
+    event_id = put(emulator, SECOND)
+    await_reason(emulator, 1, event_id, "may not sqs:SendMessage")
+    document = emulator.folder.with_name("send.json")
+    document.write_text(policy({"Action": "sqs:SendMessage", "Resource": queue.arn}))
+    emulator.bascule("role", "put-policy", "send", "--policy-name=send", f"--document={document}")
+    await_reason(emulator, 1, event_id, "DELIVERED")
+
+
+def test_a_node_that_fails_late_in_its_start_can_start_again(tmp_path):
+    with Daemon(tmp_path, "--emulator", groups=1) as node:
+        inbox(node, FIRST)
+        (node.folder / "regions/1/context.toml/in-the-way").mkdir(parents=True)
+        with refused("InternalException", "context.toml"):
+            client(node, "events", SECOND).list_rules()
+        shutil.rmtree(node.folder / "regions/1/context.toml")
+        assert [len(client(node, "events", region).list_rules()["Rules"]) for region in (FIRST, SECOND)] == [1, 0]
+
+
+def test_events_for_another_region_outlast_a_restart(tmp_path):
+    node = Daemon(tmp_path, "--emulator", groups=1)
+    with node:
+        route(node, FIRST, {"Arn": bus(SECOND), "RoleArn": MADE_UP_ROLE})
+        inbox(node, SECOND)
+        node.bascule("target", "pause", "--rule=all", "--id=t")
+        client(node, "events", FIRST).put_events(Entries=[entry("default")] * 10)
+        # Deliveries are under way at the kill, or begin before the other node has started.
+        node.bascule("target", "resume", "--rule=all", "--id=t")
+    with node:
+        sqs, ids = client(node, "sqs", SECOND), set()
+        queue = Inbox(sqs, sqs.get_queue_url(QueueName="inbox")["QueueUrl"])
+        eventually(lambda: ids.update(json.loads(message["Body"])["id"] for message in queue.poll()) or len(ids) == 10)

@@ -277,6 +277,7 @@ impl Endpoint {
         }
         if let Some(dev) = self.emulator().filter(|_| request.path == HEALTH_PATH) {
             self.api.impersonate_user(client, dev.administrator)?;
+            dev.emulator.iter().try_for_each(|node| node.emulator.check_health())?;
             return Ok((None, Ok(respond("application/json", "{}\n"))));
         }
         if request.path == fire::PATH {

@@ -262,8 +262,8 @@ pub struct Dev {
     /// Stand in for AWS in tests, without protection. `--aws` may then be any address, and whoever reaches it is the
     /// administrator.
     ///
-    /// The AWS port then accepts plain HTTP, unsigned calls, and made-up credentials and roles. It refuses requests from
-    /// web pages. `POST /_bascule/reset` deletes all resources, and `POST /_bascule/fire?arn=ARN` runs a schedule.
+    /// The AWS port then accepts plain HTTP, unsigned calls, and made-up credentials and roles. It refuses requests
+    /// from web pages. `POST /_bascule/reset` deletes all resources, and `POST /_bascule/fire?arn=ARN` runs a schedule.
     ///
     /// Each region has its own resources. If `node.region` is set to another region than `us-east-1`, all callers share
     /// that one.

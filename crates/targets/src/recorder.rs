@@ -61,6 +61,13 @@ impl Recorder {
         *self.records.lock() = Records::default();
     }
 
+    fn region_of(&self, target: &Target) -> Result<Option<OtherRegion>, String> {
+        if target.arn.resource_of("events", "event-bus").is_none() {
+            return Ok(None);
+        }
+        self.find_region.get().ok_or("the emulator is starting")?(target.arn.region())
+    }
+
     fn add(&self, bus: Uid, mut delivery: RecordedDelivery) {
         let mut records = self.records.lock();
         records.last_sequence += 1;
@@ -110,10 +117,10 @@ fn size_bytes(delivery: &RecordedDelivery) -> usize {
 impl Invoker for Recorder {
     fn call<'a>(&'a self, target: &'a Target, invocation: Invocation<'a>) -> PortFuture<'a, AttemptOutcome> {
         Box::pin(async move {
-            let region = self.find_region.get().and_then(|find| find(target.arn.region()));
-            let forwarded = match region {
-                Some(region) => Box::pin(region.forward(&invocation)).await,
-                None => None,
+            let forwarded = match self.region_of(target) {
+                Ok(Some(region)) => Box::pin(region.forward(&invocation)).await,
+                Ok(None) => None,
+                Err(why) => Some(AttemptOutcome::postponed(why)),
             };
             let failure = forwarded.filter(|outcome| *outcome != AttemptOutcome::Accepted);
             failure.or_else(|| self.record(target, &invocation).err()).unwrap_or(AttemptOutcome::Accepted)

@@ -8,7 +8,7 @@ use super::{EventAttributes, PUT_EVENTS, SourceRule};
 use crate::AuthzDenial;
 use crate::permit::Permit;
 
-/// Decides as if the lane's rule were in the region `to`. Returns `None` if that lacks the bus, or is not the emulator's.
+/// Decides as if the lane's rule were in `to`. Returns `None` if that lacks the bus, or is not the emulator's.
 #[must_use]
 pub fn permit_in_region(
     (from, lane): (&View, &Lane),

@@ -1,6 +1,8 @@
-//! Copies the accounts, users, roles and policies of the emulator's first node to another, because IAM is global in AWS.
+//! Copies the accounts, users, roles and policies of the emulator's first node to another: IAM is global in AWS.
 //!
 //! Credentials are not copied: the first node checks them for all.
+
+use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
 
@@ -12,10 +14,11 @@ use bascule_model::name::AccountId;
 use bascule_model::policy::PolicyKind;
 use bascule_view::iam_index::{Grants, IamIndex, Role, User};
 
+use crate::dev::nodes::Emulator;
 use crate::dev::{ACCOUNT_ROLE, DEADLINE};
 use crate::dispatch::Endpoint;
 
-/// That of a new role, because its own may name a role that is created later.
+/// That of a role whose own is not copied yet, because it may name a role that is created later, or cannot be copied.
 const NO_TRUST: &str = r#"{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"sts:AssumeRole",
     "Principal":{"Service":"events.amazonaws.com"}}]}"#;
 
@@ -32,8 +35,25 @@ fn change<Q: ApiRequest>(request: Q) -> Change {
     Box::new(move |caller| Box::pin(async move { caller.call(request, DEADLINE).await.map(drop) }))
 }
 
+/// Keeps a node up to date without requests, because deliveries use roles too.
+pub(super) async fn follow(emulator: Arc<Emulator>, endpoint: Weak<Endpoint>) {
+    emulator.ready().await;
+    let Ok(mut changes) = emulator.first().map(|first| first.views.changes()) else { return };
+    while changes.changed().await.is_ok()
+        && let Some(endpoint) = endpoint.upgrade()
+    {
+        update_or_warn(&endpoint).await;
+    }
+}
+
+pub(super) async fn update_or_warn(endpoint: &Endpoint) {
+    if let Err(refusal) = update(endpoint).await {
+        tracing::warn!(why = refusal.message, "a region of the emulator has outdated users or roles");
+    }
+}
+
 /// Makes the changes that the first node has had since the last call.
-pub(crate) async fn update(endpoint: &Endpoint, client: &ClientInfo) -> Result<(), Refusal> {
+pub(super) async fn update(endpoint: &Endpoint) -> Result<(), Refusal> {
     let (Some(dev), Some(node)) = (&endpoint.dev, endpoint.emulator_node().filter(|node| node.number > 0)) else {
         return Ok(());
     };
@@ -42,29 +62,27 @@ pub(crate) async fn update(endpoint: &Endpoint, client: &ClientInfo) -> Result<(
     if *copied == from.index {
         return Ok(());
     }
+    let client = &ClientInfo::internal("emulator", dev.administrator);
     let management = from.iam.organization().map(|organization| organization.management);
-    for account in from.iam.accounts().filter(|it| !it.closed).map(|it| it.id).collect::<Vec<_>>() {
-        let to = endpoint.views.current();
-        let administrator = (management == Some(account)).then_some(dev.administrator);
-        let pair = Account { id: account, from: &from.iam, to: &to.iam, administrator };
-        let (changes, trusts) = (pair.changes(), pair.trusts());
-        if changes.is_empty() && trusts.is_empty() && to.iam.account(account).is_some() {
-            continue;
-        }
-        let work = async {
-            let caller = dev.administrator_of(&endpoint.api, client, Some(account)).await?;
-            for change in changes {
-                change(&caller).await?;
+    let accounts: Vec<_> = from.iam.accounts().filter(|it| !it.closed).map(|it| it.id).collect();
+    // A trust policy may name a principal of any account.
+    for are_trusts in [false, true] {
+        for &id in &accounts {
+            let (to, administrator) = (endpoint.views.current(), (management == Some(id)).then_some(dev.administrator));
+            let account = Account { id, from: &from.iam, to: &to.iam, administrator };
+            let changes = if are_trusts { account.trusts() } else { account.changes() };
+            if changes.is_empty() && to.iam.account(id).is_some() {
+                continue;
             }
-            for change in trusts {
-                // It may name a principal that no longer exists.
-                if let Err(refusal) = change(&caller).await {
-                    tracing::warn!(why = refusal.message, "cannot copy a trust policy to another region");
+            let work = async {
+                let caller = dev.administrator_of(&endpoint.api, client, Some(id)).await?;
+                for change in changes {
+                    change(&caller).await?;
                 }
-            }
-            Ok(())
-        };
-        endpoint.own_call(client, "CopyIam", Box::pin(work)).await?;
+                Ok(())
+            };
+            endpoint.own_call(client, "CopyIam", Box::pin(work)).await?;
+        }
     }
     *copied = from.index;
     Ok(())
@@ -79,40 +97,32 @@ struct Account<'a> {
     administrator: Option<&'a str>,
 }
 
-/// The calls that take away what `$old` has and `$new` lacks, and then those that add the rest.
+/// The [`Steps`] from `$old` to `$new`, with the calls for a role or those for a user.
 macro_rules! grants {
-    ($old:expr, $new:expr, $field:ident: $name:expr, $delete:ident, $detach:ident, $update:ident, $put:ident, $attach:ident) => {{
-        let (old, new): (&Grants, &Grants) = ($old, $new);
+    (
+        $old:expr, $new:expr, $field:ident: $name:expr,
+        $delete:ident, $detach:ident, $update:ident, $put:ident, $attach:ident
+    ) => {{
+        let (old, new, name): (&Grants, &Grants, _) = ($old, $new, || $name.clone());
         let attached = |grants: &Grants| Vec::from_iter(grants.attached.iter().map(ToString::to_string));
-        let boundary = |grants: &Grants| grants.boundary.as_ref().map(ToString::to_string).unwrap_or_default();
+        let boundary = |grants: &Grants| grants.boundary.as_ref().map(ToString::to_string);
+        let set_boundary = |arn| change!($update { $field: name(), permissions_boundary: Some(arn) });
         let (mut removals, mut additions) = (Vec::new(), Vec::new());
-        for name in old.inline.keys().filter(|name| !new.inline.contains_key(*name)) {
-            removals.push(change!($delete { $field: $name.clone(), policy_name: name.clone() }));
+        for policy in old.inline.keys().filter(|policy| !new.inline.contains_key(*policy)) {
+            removals.push(change!($delete { $field: name(), policy_name: policy.clone() }));
         }
         for arn in attached(old).into_iter().filter(|arn| !attached(new).contains(arn)) {
-            removals.push(change!($detach { $field: $name.clone(), policy_arn: arn }));
+            removals.push(change!($detach { $field: name(), policy_arn: arn }));
         }
         if boundary(old) != boundary(new) {
-            removals.extend(
-                old.boundary
-                    .iter()
-                    .map(|_| change!($update { $field: $name.clone(), permissions_boundary: Some(String::new()) })),
-            );
-            additions.extend(
-                new.boundary
-                    .iter()
-                    .map(|_| change!($update { $field: $name.clone(), permissions_boundary: Some(boundary(new)) })),
-            );
+            removals.extend(boundary(old).map(|_| set_boundary(String::new())));
+            additions.extend(boundary(new).map(set_boundary));
         }
-        for (name, text) in new.inline.iter().filter(|(name, text)| old.inline.get(*name) != Some(*text)) {
-            additions.push(change!($put {
-                $field: $name.clone(),
-                policy_name: name.clone(),
-                policy_document: text.clone()
-            }));
+        for (key, text) in new.inline.iter().filter(|(key, text)| old.inline.get(*key) != Some(*text)) {
+            additions.push(change!($put { $field: name(), policy_name: key.clone(), policy_document: text.clone() }));
         }
         for arn in attached(new).into_iter().filter(|arn| !attached(old).contains(arn)) {
-            additions.push(change!($attach { $field: $name.clone(), policy_arn: arn }));
+            additions.push(change!($attach { $field: name(), policy_arn: arn }));
         }
         (removals, additions)
     }};
@@ -172,9 +182,20 @@ impl<'a> Account<'a> {
     fn trusts(&self) -> Vec<Change> {
         let differs =
             |role: &&Role| self.to.role_of(&role.arn).is_none_or(|old| old.trust_document != role.trust_document);
-        let update = |role: &Role| {
-            let (name, document) = (role.name.clone(), role.trust_document.clone());
-            change!(UpdateAssumeRolePolicyRequest { role_name: name, assume_role_policy_document: document })
+        let update = |role: &Role| -> Change {
+            let [own, none] = [role.trust_document.clone(), NO_TRUST.to_owned()].map(|text| {
+                change!(UpdateAssumeRolePolicyRequest {
+                    role_name: role.name.clone(),
+                    assume_role_policy_document: text
+                })
+            });
+            Box::new(move |caller| {
+                Box::pin(async move {
+                    let Err(refusal) = own(caller).await else { return Ok(()) };
+                    tracing::warn!(why = refusal.message, "a role trusts nobody in the emulator's further regions");
+                    none(caller).await
+                })
+            })
         };
         self.roles(self.from).filter(differs).map(update).collect()
     }

@@ -4,6 +4,7 @@
 //! taken first. So tests that use one region always get the node that the context file names.
 
 use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
 use tokio::sync::{Mutex, MutexGuard, oneshot, watch};
@@ -16,8 +17,8 @@ use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_model::arn::is_region;
 use bascule_model::uid::ControlIndex;
 
-use crate::dev::DEADLINE;
 use crate::dev::region::{EmulatorRegion, is_in};
+use crate::dev::{DEADLINE, iam_copy};
 use crate::dispatch::Endpoint;
 use crate::limits::EMULATOR_LIMIT_REGIONS;
 
@@ -42,6 +43,8 @@ pub struct Emulator {
     /// By number. A node that has stopped keeps its place.
     endpoints: watch::Sender<Vec<Weak<Endpoint>>>,
     is_ready: watch::Sender<bool>,
+    /// Whether the last reset failed to create the resources to start with.
+    lacks_resources: AtomicBool,
     /// Held while a request gets its node, and during a reset.
     assigning: Mutex<()>,
 }
@@ -53,6 +56,8 @@ pub struct EmulatorNode {
     pub number: usize,
     /// Its region.
     pub region: EmulatorRegion,
+    /// Whether it stays in its region also while it is empty.
+    pub is_pinned: bool,
     /// What it shares with the others.
     pub emulator: Arc<Emulator>,
 }
@@ -60,8 +65,8 @@ pub struct EmulatorNode {
 /// What an endpoint keeps if its node is the emulator's.
 #[derive(Default)]
 pub(crate) struct NodeState {
-    /// Each request in progress has a clone.
-    requests: Arc<()>,
+    /// Each request in progress for its region has a clone, unless a reset has come since.
+    pub(super) requests: parking_lot::Mutex<Arc<()>>,
     /// The first node's control index when its users and roles were last copied to this one.
     pub(super) copied_iam: Mutex<ControlIndex>,
 }
@@ -89,12 +94,12 @@ impl Endpoint {
 /// A node for one request. It does not move until this is dropped.
 pub(crate) struct Assigned {
     pub(crate) endpoint: Arc<Endpoint>,
-    _request: Arc<()>,
+    _request: Option<Arc<()>>,
 }
 
 impl Assigned {
     fn to(endpoint: &Arc<Endpoint>) -> Self {
-        Self { endpoint: Arc::clone(endpoint), _request: Arc::clone(&endpoint.emulated.requests) }
+        Self { endpoint: Arc::clone(endpoint), _request: Some(Arc::clone(&endpoint.emulated.requests.lock())) }
     }
 }
 
@@ -102,8 +107,8 @@ impl Emulator {
     /// Requests wait until [`Self::set_ready`].
     #[must_use]
     pub fn new(host: Arc<dyn EmulatorHost>) -> Arc<Self> {
-        let (endpoints, is_ready, assigning) = Default::default();
-        Arc::new(Self { host, endpoints, is_ready, assigning })
+        let (endpoints, is_ready, lacks_resources, assigning) = Default::default();
+        Arc::new(Self { host, endpoints, is_ready, lacks_resources, assigning })
     }
 
     /// Says that the earlier nodes run again, and that the resources to start with exist.
@@ -115,9 +120,17 @@ impl Emulator {
         if let Some(recorder) = endpoint.api.recorder() {
             let emulator = Arc::clone(self);
             recorder.connect(Box::new(move |region| {
-                let mut regions = emulator.endpoints().ok()?.into_iter().map(|node| node.api.as_other_region());
-                regions.find(|other| is_in(&other.view, region) && other.view.has_regional_resources())
+                if !*emulator.is_ready.borrow() {
+                    return Err("the emulator is starting".to_owned());
+                }
+                let endpoints = emulator.endpoints().map_err(|refusal| refusal.message)?;
+                let mut regions = endpoints.iter().map(|node| node.api.as_other_region());
+                Ok(regions.find(|other| is_in(&other.view, region) && other.view.has_regional_resources()))
             }));
+        }
+        if number > 0 {
+            let follow = iam_copy::follow(Arc::clone(self), Arc::downgrade(endpoint));
+            endpoint.spawn.spawn(TaskKind::Maintenance, Box::pin(follow));
         }
         self.endpoints.send_modify(|endpoints| {
             endpoints.resize_with(endpoints.len().max(number + 1), Weak::new);
@@ -136,32 +149,45 @@ impl Emulator {
         self.endpoints.borrow().first().and_then(Weak::upgrade).ok_or_else(not_running)
     }
 
+    pub(super) async fn ready(&self) {
+        drop(self.is_ready.subscribe().wait_for(|is_ready| *is_ready).await);
+    }
+
     /// Keeps requests waiting until the guard is dropped.
     pub(crate) async fn pause(&self) -> MutexGuard<'_, ()> {
-        drop(self.is_ready.subscribe().wait_for(|is_ready| *is_ready).await);
+        self.ready().await;
         self.assigning.lock().await
     }
 
-    /// Returns the node of a region. Without a valid name, or if the emulator has only one region, that is the first.
-    pub(crate) async fn assign(self: &Arc<Self>, region: &str) -> Result<Assigned, Refusal> {
+    /// Returns the node of a region, or the first one for `None`, which stands for what all regions share.
+    pub(crate) async fn assign(self: &Arc<Self>, region: Option<&str>) -> Result<Assigned, Refusal> {
         let _assigning = self.pause().await;
         let first = self.first()?;
-        if !is_region(region) || first.emulator_node().is_none_or(|node| node.region.file.is_none()) {
+        let Some(region) = region else { return Ok(Assigned { endpoint: first, _request: None }) };
+        let Some(own) = first.emulator_node().filter(|node| !region.is_empty() && node.region.file.is_some()) else {
             return Ok(Assigned::to(&first));
-        }
-        let is_taken = |node: &Arc<Endpoint>| {
-            Arc::strong_count(&node.emulated.requests) > 1 || node.views.current().has_regional_resources()
         };
-        let (taken, free): (Vec<_>, Vec<_>) = self.endpoints()?.into_iter().partition(is_taken);
-        if let Some(endpoint) = taken.iter().find(|node| is_in(&node.views.current(), region)) {
+        // Tests often say `local`, which no ARN can have.
+        let region = if is_region(region) { region } else { &own.region.first };
+        let is_used = |node: &Arc<Endpoint>| {
+            node.emulator_node().is_some_and(|node| node.is_pinned) || node.views.current().has_regional_resources()
+        };
+        let (used, empty): (Vec<_>, Vec<_>) = self.endpoints()?.into_iter().partition(is_used);
+        let (busy, free): (Vec<_>, Vec<_>) =
+            empty.into_iter().partition(|node| Arc::strong_count(&node.emulated.requests.lock()) > 1);
+        if let Some(endpoint) = used.iter().chain(&busy).find(|node| is_in(&node.views.current(), region)) {
             return Ok(Assigned::to(endpoint));
         }
         let endpoint = match free.into_iter().next() {
             Some(endpoint) => endpoint,
-            None => self.add_node(&*first.spawn, taken.len(), region).await?,
+            None => self.add_node(&*first.spawn, used.len() + busy.len(), region).await?,
         };
         if let Some(node) = endpoint.emulator_node() {
             node.region.move_to(&endpoint.views, region).await?;
+        }
+        if !is_in(&endpoint.views.current(), region) {
+            let message = format!("the node for the region {region} has just got resources in another: try again");
+            return Err(Refusal::new(Reason::Internal, message));
         }
         Ok(Assigned::to(&endpoint))
     }
@@ -180,15 +206,31 @@ impl Emulator {
             return Err(Refusal::new(Reason::ValidationFailed, message));
         }
         let emulator = Arc::clone(self);
-        blocking(spawn, move || emulator.host.start_node(&emulator, number)).await?;
+        let start = move || {
+            let started = emulator.host.start_node(&emulator, number);
+            started.inspect_err(|_| emulator.endpoints.send_modify(|endpoints| endpoints.truncate(number)))
+        };
+        blocking(spawn, start).await?;
         let mut endpoints = self.endpoints.subscribe();
         drop(timeout(DEADLINE, endpoints.wait_for(|endpoints| endpoints.len() > number)).await);
         self.endpoints()?.get(number).cloned().ok_or_else(not_running)
     }
 
+    /// Fails if a test would not find what it expects.
+    pub(crate) fn check_health(&self) -> Result<(), Refusal> {
+        if self.lacks_resources.load(Ordering::Relaxed) {
+            let message = "the last reset has not applied the folder of `--apply`. Correct it, and reset again";
+            return Err(Refusal::new(Reason::Internal, message));
+        }
+        self.endpoints().map(drop)
+    }
+
     pub(crate) async fn after_reset(&self) -> Result<(), Refusal> {
         let host = Arc::clone(&self.host);
-        blocking(&*self.first()?.spawn, move || host.after_reset()).await
+        self.lacks_resources.store(true, Ordering::Relaxed);
+        blocking(&*self.first()?.spawn, move || host.after_reset()).await?;
+        self.lacks_resources.store(false, Ordering::Relaxed);
+        Ok(())
     }
 }
 

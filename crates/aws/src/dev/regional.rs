@@ -22,37 +22,35 @@ pub(crate) async fn handle(
 ) -> Response {
     // The other nodes have a port too, for the webhooks and the CLI of their region.
     if node.number > 0 || received.is_err() {
-        return endpoint.handle(client, authentication, request, received).await;
+        return Box::pin(endpoint.handle(client, authentication, request, received)).await;
     }
     let claim = Claim::of(request);
     let assigned = async {
-        let assigned = node.emulator.assign(&region_of(request, &claim)).await?;
-        iam_copy::update(&assigned.endpoint, client).await.map(|()| assigned)
+        let assigned = node.emulator.assign(region_of(request, &claim).as_deref()).await?;
+        iam_copy::update(&assigned.endpoint).await.map(|()| assigned)
     };
     let response = match assigned.await {
-        Ok(assigned) => assigned.endpoint.handle(client, authentication, request, received).await,
-        Err(refusal) => return endpoint.handle(client, authentication, request, Err(refusal.into())).await,
+        Ok(assigned) => Box::pin(assigned.endpoint.handle(client, authentication, request, received)).await,
+        Err(refusal) => return Box::pin(endpoint.handle(client, authentication, request, Err(refusal.into()))).await,
     };
     if claim.service == "iam" {
-        // Deliveries use roles without any request to their region.
+        // The caller's next event may go to any region.
         for other in node.emulator.endpoints().unwrap_or_default() {
-            if let Err(refusal) = iam_copy::update(&other, client).await {
-                tracing::warn!(why = refusal.message, "a region of the emulator has outdated users or roles");
-            }
+            iam_copy::update_or_warn(&other).await;
         }
     }
     response
 }
 
-/// Empty for what all regions share, and for requests that the first node will refuse.
-fn region_of(request: &Request, claim: &Claim) -> String {
+/// `None` for what all regions share, and for requests that the first node will refuse.
+fn region_of(request: &Request, claim: &Claim) -> Option<String> {
     if may_be_from_web_page(request) || may_be_unsigned_from_web_page(request) {
-        return String::new();
+        return None;
     }
     if request.path == fire::PATH {
-        let arn = Params::from_request(request).ok().and_then(|mut params| params.required("arn").ok());
-        return arn.as_deref().and_then(|arn| arn.split(':').nth(3)).unwrap_or_default().to_owned();
+        let arn = Params::from_request(request).ok()?.required("arn").ok()?;
+        return arn.split(':').nth(3).map(str::to_owned);
     }
     let is_shared = request.path.starts_with("/_bascule/") || matches!(claim.service.as_str(), "iam" | "sts");
-    if is_shared { String::new() } else { claim.region.clone() }
+    (!is_shared).then(|| claim.region.clone())
 }

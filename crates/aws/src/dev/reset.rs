@@ -1,4 +1,6 @@
-//! The emulator's reset call, which deletes the resources of all accounts and regions, and replaces their default buses.
+//! The emulator's reset call, which deletes the resources of all accounts and regions, and replaces the default buses.
+
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use http::Method;
@@ -42,6 +44,8 @@ pub(crate) async fn handle(endpoint: &Endpoint, client: &ClientInfo, request: &R
     }
     let _paused = emulator.pause().await;
     let endpoints = emulator.endpoints()?;
+    // Nothing must copy a role that is about to be deleted.
+    let _copying = join_all(endpoints.iter().map(|node| node.emulated.copied_iam.lock()).collect::<Vec<_>>()).await;
     let resets = endpoints.iter().map(|node| node.own_call(client, "Reset", Box::pin(reset_node(node, client))));
     join_all(resets.collect::<Vec<_>>()).await.into_iter().collect::<Result<(), _>>()?;
     endpoints.iter().filter_map(|node| node.api.recorder()).for_each(|recorder| recorder.clear());
@@ -93,6 +97,8 @@ async fn reset_node(endpoint: &Endpoint, client: &ClientInfo) -> Result<(), Refu
         delete_key_aliases(caller, &view).await?;
         delete_iam(caller, &view, kept_user).await?;
     }
+    // A long poll of the last test must not keep the node from the next test's region.
+    *endpoint.emulated.requests.lock() = Arc::default();
     region.move_to(&endpoint.views, &region.first).await
 }
 

@@ -42,6 +42,8 @@ const DATA: &str = "data";
 const KEYS: &str = "keys/root.key";
 const PKI: &str = "pki";
 const CONTEXT: &str = "context.toml";
+/// For `--apply`. Scripts take the other one as the sign that the node is ready.
+const APPLY_CONTEXT: &str = "apply.toml";
 /// Holds the gRPC and admin addresses in use, for `issue --dev` and `revoke --dev`.
 const ADDRESSES: &str = "addresses";
 /// An empty file that is written before anything else, so that even an interrupted first start leaves it.
@@ -107,7 +109,8 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
             return Err(Error::NotLoopback { address });
         }
     }
-    let apply = options.apply.as_deref().map(|folder| Apply::new(folder, &settings)).transpose()?;
+    let moved_to = fs::read_to_string(home.path.join(REGION_FILE)).ok().filter(|_| options.emulator);
+    let apply = options.apply.as_deref().map(|folder| Apply::new(folder, &settings, moved_to)).transpose()?;
     let is_production = is_production(&home.path);
     if is_production && options.emulator {
         return Err(Error::ProductionFolder { folder: home.path.clone() });
@@ -123,14 +126,17 @@ pub fn dev(options: DevOptions, variables: Vec<(String, String)>, injected_fault
     let emulator = is_emulator.then(|| Emulator::new(Arc::clone(&host) as _));
     let file = (scope.region() == DEFAULT_REGION).then(|| path.join(REGION_FILE));
     let region = EmulatorRegion { first: scope.region().to_owned(), file };
-    let node = emulator.clone().map(|emulator| EmulatorNode { number: 0, region, emulator });
+    let node =
+        emulator.clone().map(|emulator| EmulatorNode { number: 0, region, is_pinned: apply.is_some(), emulator });
     settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret, emulator: node });
     settings.dev_runs_cli = apply.is_some();
     let further = Arc::clone(&host);
     let bound: run::OnBound = Box::new(move |addresses, links| {
-        write_context(&path, addresses)?;
         emulator.iter().try_for_each(|emulator| further.resume(emulator))?;
-        apply.iter().try_for_each(|apply| apply.run(&path.join(CONTEXT)))?;
+        if let Some(apply) = &apply {
+            write_context(&path.join(APPLY_CONTEXT), addresses)?;
+            apply.run(&path.join(APPLY_CONTEXT))?;
+        }
         print_next_steps(&path, (&scope, is_emulator), addresses, links)?;
         emulator.iter().for_each(|emulator| emulator.set_ready());
         Ok(())
@@ -238,24 +244,21 @@ fn sources(home: &Path, options: &DevOptions, variables: Vec<(String, String)>) 
     }
 }
 
-/// Writes the files that say where the node listens.
-fn write_context(home: &Path, addresses: &run::BoundAddresses) -> Result<(), Error> {
-    let path = home.join(ADDRESSES);
-    fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
-    let context = home.join(CONTEXT);
+fn write_context(path: &Path, addresses: &run::BoundAddresses) -> Result<(), Error> {
     let endpoint = forms::endpoint(&addresses.grpc.ip().to_string(), addresses.grpc.port());
     let text = certificates::context(&endpoint, &format!("{PKI}/"));
-    let next = home.join("context.toml.next");
-    data_dir::replace(&context, &next, text.as_bytes()).map_err(file("written", &context))
+    data_dir::replace(path, &path.with_extension("toml.next"), text.as_bytes()).map_err(file("written", path))
 }
 
-/// Writes the file for AWS clients, and prints the next steps.
+/// Writes the files for clients, and prints the next steps.
 fn print_next_steps(
     home: &Path,
     (scope, is_emulator): (&Scope, bool),
     addresses: &run::BoundAddresses,
     links: Option<&ConsoleLinks>,
 ) -> Result<(), Error> {
+    let path = home.join(ADDRESSES);
+    fs::write(&path, format!("{} {}\n", addresses.grpc, addresses.admin)).map_err(file("written", &path))?;
     let write_env = |aws| {
         let (aws, authority) = (health::reachable(aws), home.join(PKI).join(AUTHORITY));
         let steps = aws_env::write(home, &format!("https://{aws}"), scope.region(), &authority);
@@ -263,6 +266,7 @@ fn print_next_steps(
     };
     let aws_steps = addresses.aws.map(write_env).transpose()?.unwrap_or_default();
     let context = home.join(CONTEXT);
+    write_context(&context, addresses)?;
     let (context, receiver) = (context.display(), home.join(PKI).join(RECEIVER));
     let owner = (scope.account(), Accounts { count: 1, management: scope.account() });
     let link = links.and_then(|links| {

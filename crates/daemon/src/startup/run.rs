@@ -67,12 +67,12 @@ pub struct RunOptions {
     pub loss: LossPolicy,
     /// The injected fault, if any.
     pub injected_fault: InjectedFault,
-    /// Called once with the bound addresses, when the API serves calls but the node is not yet reported as ready.
+    /// Called when the API serves calls, before the node is reported as ready. Only after a failure is it called again.
     pub bound: Option<OnBound>,
 }
 
 /// A callback that receives the bound addresses, and the links to the console.
-pub type OnBound = Box<dyn FnOnce(&BoundAddresses, Option<&ConsoleLinks>) -> Result<(), Error>>;
+pub type OnBound = Box<dyn Fn(&BoundAddresses, Option<&ConsoleLinks>) -> Result<(), Error>>;
 
 /// The bound listen addresses.
 #[derive(Debug, Clone, Copy)]
@@ -319,9 +319,10 @@ impl NodeRun<'_> {
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
-        if let Some(bound) = self.options.bound.take() {
+        if let Some(bound) = &self.options.bound {
             bound(&addresses, started.running_node.api.console_links.as_deref())?;
         }
+        self.options.bound = None;
         let checks = self.watch_readiness(&context, &started);
         if context.levels.is_some() {
             self.print_ready(&addresses);

@@ -9,8 +9,6 @@ use bascule_authz::target_authz;
 use bascule_model::arn::Arn;
 use bascule_view::iam_index::Role;
 
-use crate::audit::Connection;
-use crate::listener::{AbortSignal, DrainSignal};
 use crate::signed::{ApiRequest, SignedApi};
 use crate::stack::{Claims, ClientInfo, Incoming, Signer, Subject};
 
@@ -83,16 +81,7 @@ impl SignedApi {
                 in_session(view.iam.role_of(&role).ok_or_else(|| denied(format!("the role `{role}` does not exist")))?)
             }
         };
-        Ok(ClientInfo {
-            connection: Connection::internal(session.listener, &session.rule.to_string()),
-            peer: None,
-            certified: None,
-            aws: None,
-            signer: Some(Arc::new(Signer { subject, origin: session.rule.to_string(), expires_ms: None })),
-            from: None,
-            abort: AbortSignal::default(),
-            drain: DrainSignal::default(),
-            share: Arc::default(),
-        })
+        let signer = Some(Arc::new(Signer { subject, origin: session.rule.to_string(), expires_ms: None }));
+        Ok(ClientInfo { signer, ..ClientInfo::internal(session.listener, &session.rule.to_string()) })
     }
 }

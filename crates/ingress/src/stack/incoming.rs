@@ -41,6 +41,22 @@ pub struct ClientInfo {
 }
 
 impl ClientInfo {
+    /// A client inside the node, which has no credentials yet. Audit records show both names.
+    #[must_use]
+    pub fn internal(listener: &'static str, name: &str) -> Self {
+        Self {
+            connection: Connection::internal(listener, name),
+            peer: None,
+            certified: None,
+            aws: None,
+            signer: None,
+            from: None,
+            abort: AbortSignal::default(),
+            drain: DrainSignal::default(),
+            share: Arc::default(),
+        }
+    }
+
     /// Starts the audit state of a request from this client.
     #[must_use]
     pub fn audit(&self, auditor: &Arc<Auditor>, user_agent: &str) -> Arc<CallAudit> {

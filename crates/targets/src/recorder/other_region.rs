@@ -14,8 +14,8 @@ use crate::kind::Invocation;
 use crate::kinds::event_bus;
 use crate::outcome::AttemptOutcome;
 
-/// Returns the region of this name, if the emulator has resources there.
-pub type FindRegion = Box<dyn Fn(&str) -> Option<OtherRegion> + Send + Sync>;
+/// Returns the region of this name, if the emulator has resources there. Fails while a node is not running.
+pub type FindRegion = Box<dyn Fn(&str) -> Result<Option<OtherRegion>, String> + Send + Sync>;
 
 /// One of the emulator's regions, at one time.
 pub struct OtherRegion {

@@ -17,11 +17,18 @@ pub(super) struct Apply {
 }
 
 impl Apply {
-    /// Fails for what is known before the node starts.
-    pub(super) fn new(folder: &Path, settings: &Settings) -> Result<Self, Error> {
+    /// Fails for what is known before the node starts. `moved_to` is the region in which an earlier run has left it.
+    pub(super) fn new(folder: &Path, settings: &Settings, moved_to: Option<String>) -> Result<Self, Error> {
         let refused = |why: String| Error::NotApplied { folder: folder.to_owned(), why };
         if settings.sandbox.mode == SandboxMode::Strict {
             return Err(refused("`sandbox.mode` is `strict`, so the node cannot run the CLI".to_owned()));
+        }
+        let region = settings.node.scope.region();
+        if let Some(other) = moved_to.filter(|other| other != region) {
+            return Err(refused(format!(
+                "it is for the region {region}, but an earlier run has moved the emulator to {other}. Use a new data \
+                 folder, or run without `--apply` once and reset the emulator"
+            )));
         }
         folder.read_dir().map_err(|error| refused(error.to_string()))?;
         let cli = std::env::current_exe().map_err(|error| refused(error.to_string()))?.with_file_name(CLI);
@@ -35,7 +42,7 @@ impl Apply {
     pub(super) fn run(&self, context: &Path) -> Result<(), Error> {
         let refused = |why: String| Error::NotApplied { folder: self.folder.clone(), why };
         let mut command = Command::new(&self.cli);
-        command.arg("--context").arg(context).args(["apply", "--"]).arg(&self.folder);
+        command.arg("--context").arg(context).args(["apply", "--renew-secrets", "--"]).arg(&self.folder);
         // A session is of another cluster. The folder may refer to secrets in any other variable.
         command.env_remove("BASCULE_SESSION_TOKEN");
         let output = command.stdin(Stdio::null()).output();

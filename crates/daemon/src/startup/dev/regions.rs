@@ -1,6 +1,8 @@
 //! Runs the nodes of the emulator's further regions as threads, each with a folder of its own below `regions/`.
 
+use std::cell::Cell;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 
@@ -11,7 +13,7 @@ use bascule_aws::{DevAccess, Emulator, EmulatorHost, EmulatorNode, EmulatorRegio
 use bascule_model::connection::Secret;
 
 use super::apply::Apply;
-use super::{ADMINISTRATOR, AUTHORITY, CONTEXT, DevOptions, PKI, REGION_FILE};
+use super::{ADMINISTRATOR, APPLY_CONTEXT, AUTHORITY, CONTEXT, DevOptions, PKI, REGION_FILE};
 use crate::config::keys::PREFIX;
 use crate::config::{self, ConfigSources};
 use crate::disk::databases::LossPolicy;
@@ -23,11 +25,12 @@ use crate::startup::run::{self, RunOptions};
 
 const FOLDER: &str = "regions";
 /// The starts of the settings that two nodes cannot share: ports, files, and what reports to the outside.
-const ONLY_OF_FIRST: [&str; 10] = [
+const ONLY_OF_FIRST: [&str; 11] = [
     "audit.dir",
     "backup.",
     "console.",
-    "delivery.log_file",
+    "delivery.log_",
+    "delivery.token_issuer",
     "keys.folder",
     "listen.",
     "node.groups",
@@ -89,10 +92,10 @@ impl Host {
         let (home, (ready, is_ready), (stop, stopped)) = (self.folder(number), mpsc::channel(), oneshot::channel());
         let options = self.options(emulator, number).map_err(|error| self.failed(number, error.with_advice()))?;
         let work = move || {
-            let has_started = std::rc::Rc::new(std::cell::Cell::new(false));
-            let started = std::rc::Rc::clone(&has_started);
+            let has_started = Rc::new(Cell::new(false));
+            let started = Rc::clone(&has_started);
             let bound: run::OnBound = Box::new(move |addresses, _| {
-                super::write_context(&home, addresses)?;
+                super::write_context(&home.join(CONTEXT), addresses)?;
                 started.set(ready.send(()).is_ok());
                 Ok(())
             });
@@ -133,7 +136,7 @@ impl Host {
         let folder = super::open(&settings)?;
         let first = settings.node.scope.region().to_owned();
         let region = EmulatorRegion { first, file: Some(home.join(REGION_FILE)) };
-        let emulator = Some(EmulatorNode { number, region, emulator: Arc::clone(emulator) });
+        let emulator = Some(EmulatorNode { number, region, is_pinned: false, emulator: Arc::clone(emulator) });
         settings.dev_access = Some(DevAccess { administrator: ADMINISTRATOR, secret: self.secret.clone(), emulator });
         settings.dev_folder = Some(home);
         let (loss, injected_fault) = (LossPolicy::Refuse, InjectedFault::Nothing);
@@ -156,6 +159,9 @@ impl EmulatorHost for Host {
     }
 
     fn after_reset(&self) -> Result<(), String> {
-        self.apply.iter().try_for_each(|apply| apply.run(&self.home.join(CONTEXT))).map_err(|error| error.with_advice())
+        self.apply
+            .iter()
+            .try_for_each(|apply| apply.run(&self.home.join(APPLY_CONTEXT)))
+            .map_err(|error| error.with_advice())
     }
 }
