@@ -319,8 +319,12 @@ impl NodeRun<'_> {
         let _ = context.revocations.set(Arc::clone(&started.running_node.revocations));
         let _ = context.auditor.set(Arc::clone(&services.auditor));
         (state.addresses, state.peer) = (Some(addresses), services.peer.as_ref().map(|(address, _)| *address));
-        if let Some(bound) = &self.options.bound {
-            bound(&addresses, started.running_node.api.console_links.as_deref())?;
+        let links = started.running_node.api.console_links.as_deref();
+        if let Some(Err(error)) = self.options.bound.as_ref().map(|bound| bound(&addresses, links)) {
+            // Otherwise the databases stay open, and the process could not start this node again.
+            self.runtimes.monitor.stopping();
+            Box::pin(started.running_node.stop(self.options.settings.limits.stop)).await;
+            return Err(error);
         }
         self.options.bound = None;
         let checks = self.watch_readiness(&context, &started);
