@@ -530,7 +530,7 @@ func (x *ListRecordedDeliveriesResponse) GetNextPageToken() string {
 // What a target in AWS would have received.
 type RecordedDelivery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Counts the deliveries that the emulator has recorded since it started, from 1.
+	// Counts the deliveries that the emulator has recorded in this region since its start or last reset, from 1.
 	Sequence uint64 `protobuf:"varint,1,opt,name=sequence,proto3" json:"sequence,omitempty"`
 	// The rule that matched.
 	RuleArn string `protobuf:"bytes,2,opt,name=rule_arn,json=ruleArn,proto3" json:"rule_arn,omitempty"`
