@@ -133,6 +133,8 @@ arm64_env() {
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
     export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_RUNNER=qemu-aarch64
     export BINDGEN_EXTRA_CLANG_ARGS_aarch64_unknown_linux_gnu=-I/usr/aarch64-linux-gnu/include
+    # jemalloc links test programs, and clang would take the linker for x86-64.
+    export AARCH64_UNKNOWN_LINUX_GNU_LDFLAGS=--ld-path=/usr/bin/aarch64-linux-gnu-ld
 }
 
 # Runs cargo with huge pages for the allocator of rustc, which makes it about a tenth faster. The daemon reads the same

@@ -107,8 +107,10 @@ def test_the_emulator_serves_plain_http_on_a_published_port(image: Image, podman
         it for it in (TREE / "docs/guides/test-in-ci.md").read_text().splitlines() if it.startswith("docker run ")
     ]
     podman(*[name if word.startswith("localhost/bascule:") else word for word in line.split()[1:]])
-    health = podman.command("curl", "--fail", "--max-time", "5", "http://127.0.0.1:4566/_bascule/health")
+    assert "--no-healthcheck" not in line
+    health = podman.command("podman", "exec", "bascule", *image.settings["Healthcheck"]["Test"][1:])
     wait_for("the emulator is healthy", lambda: succeeds(*health))
+    run(*podman.command("curl", "--fail", "--max-time", "5", "http://127.0.0.1:4566/_bascule/health"))
     assert run(*podman.command(sys.executable, "-c", ROUND_TRIP)) == "aws.s3 eu-west-1\n"
 
 
