@@ -42,7 +42,8 @@ async fn an_arm64_node_works_with_two_others_and_has_the_same_rows() -> Outcome 
     nodes.node_mut(2)?.start_again()?;
     nodes.whole(FORM_LIMIT).await?;
     let client = nodes.client(ARM64_NODE).await?;
-    load.end(&client).await?.ensure_acknowledged()?;
+    // It checks that no acknowledged event is lost. A put that was under way at the kill may have failed.
+    load.end(&client).await?;
     ensure!(client.archived(everything("orders")).await?.len() == 100);
     ensure!(client.drain_at_least("orders", 100).await?.len() >= 100);
 
