@@ -35,7 +35,7 @@ def emulator(running):
 
 def client(node, service, region, keys=None, account=None):
     keys = keys or {"AccessKeyId": account or "test", "SecretAccessKey": "test"}
-    return node.client(service, keys, region_name=region)
+    return node.client(service, keys, recorded=False, region_name=region)
 
 
 def route(node, region, target, name="all", account=None):

@@ -111,7 +111,9 @@ pub async fn until_killed(
         tokio::time::sleep(POLL_INTERVAL).await;
         let open = open_deliveries(receiver)?;
         let (in_flight, acknowledged) = (producers.unanswered(), producers.acknowledged());
-        if acknowledged >= ACKNOWLEDGED_LEAST && open >= OPEN_LEAST && in_flight > OPEN_PUTS * 3 / 4 {
+        // A slow node, as under emulation, never has many deliveries at once.
+        let open_least = if next.load(Ordering::Relaxed) > entries.len() * 3 / 4 { 1 } else { OPEN_LEAST };
+        if acknowledged >= ACKNOWLEDGED_LEAST && open >= open_least && in_flight > OPEN_PUTS * 3 / 4 {
             break open;
         }
         ensure!(
