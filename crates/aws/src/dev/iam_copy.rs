@@ -192,7 +192,10 @@ impl<'a> Account<'a> {
             Box::new(move |caller| {
                 Box::pin(async move {
                     let Err(refusal) = own(caller).await else { return Ok(()) };
-                    tracing::warn!(why = refusal.message, "a role trusts nobody in the emulator's further regions");
+                    tracing::warn!(
+                        why = refusal.message,
+                        "cannot copy a trust policy; nobody can use the role in this region"
+                    );
                     none(caller).await
                 })
             })
