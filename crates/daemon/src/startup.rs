@@ -7,4 +7,7 @@
 mod api_listeners;
 pub mod dev;
 mod node;
+mod node_run;
+mod reload;
 pub mod run;
+mod start_steps;
