@@ -32,11 +32,13 @@ pub(in crate::pages) async fn page(visit: &Visit<'_>) -> Result<Page, Refusal> {
         dead_letters(visit, queue),
     );
     let counts = described.as_ref().ok().map(counts_of).or_else(|| checked.as_ref().ok()?.counts.clone());
-    let (status, total) = (checked.map(|it| it.status.unwrap_or_default()), counts.as_ref().and_then(message_count));
+    let status = checked.map(|it| it.status.unwrap_or_default());
     let sources = status.as_ref().ok().map(|it| it.dead_letter_source_arns.as_slice());
     let tasks = moves.as_ref().map(|it| it.tasks.as_slice()).unwrap_or_default();
     let is_moving = tasks.iter().any(|it| matches!(it.status(), MoveTaskStatus::Running | MoveTaskStatus::Cancelling));
     let seen: Vec<_> = peeked.iter().flatten().flat_map(messages::of).collect();
+    // A message can arrive between the count and the peek. The page that shows it must also have its buttons.
+    let total = counts.as_ref().and_then(message_count).map(|counted| counted.max(seen.len() as u64));
     let dead_letter_steps = html! {
         @if let Some(sources) = sources.filter(|it| !it.is_empty()) {
             p {
