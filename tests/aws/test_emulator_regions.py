@@ -115,6 +115,15 @@ def test_a_name_that_no_region_has_means_the_default_region(emulator):
     assert [f":{SECOND}:" in Inbox(client(emulator, "sqs", name)).arn for name in ("local", "eu-west1")] == [True] * 2
 
 
+@pytest.mark.parametrize("region", REGIONS)
+def test_cloudtrail_names_the_region_of_a_call(emulator, region):
+    created = client(emulator, "events", region).create_event_bus(Name="audited")
+    request = [{"AttributeKey": "RequestId", "AttributeValue": created["ResponseMetadata"]["RequestId"]}]
+    trail = client(emulator, "cloudtrail", region)
+    events = eventually(lambda: trail.lookup_events(LookupAttributes=request)["Events"])
+    assert {json.loads(event["CloudTrailEvent"])["awsRegion"] for event in events} == {region}
+
+
 def test_a_key_keeps_its_region(running):
     assert running.send(b"", {}, "/_bascule/reset").status == 200
     key = client(running, "kms", FIRST).create_key()["KeyMetadata"]

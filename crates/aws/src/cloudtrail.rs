@@ -40,7 +40,10 @@ pub(crate) async fn handle(context: &Context, request: &Request) -> Result<Respo
         );
         return Err(AwsError::new(503, "ServiceUnavailable", message));
     }
-    let mut output = json!({ "Events": page.records.into_iter().map(event).collect::<Vec<_>>() });
+    // A node of the emulator moves between regions, but its records name the one that it was created in.
+    let region = context.emulator.as_ref().map(|_| context.scope.region());
+    let events: Vec<_> = page.records.into_iter().map(|record| event(record, region)).collect();
+    let mut output = json!({ "Events": events });
     if !page.next_page_token.is_empty() {
         output["NextToken"] = page.next_page_token.into();
     }
@@ -83,9 +86,14 @@ fn attributes(params: &mut Params) -> Result<Vec<LookupAttribute>, Refusal> {
     Ok(attributes)
 }
 
-fn event(record: AuditRecord) -> Value {
-    let text = bascule_api::cloudtrail::convert(&record.cloud_trail_event);
-    let fields: Value = serde_json::from_str(&text).unwrap_or_default();
+/// `region` replaces the one in the record.
+fn event(record: AuditRecord, region: Option<&str>) -> Value {
+    let mut text = bascule_api::cloudtrail::convert(&record.cloud_trail_event);
+    let mut fields: Value = serde_json::from_str(&text).unwrap_or_default();
+    if let Some((recorded, region)) = fields.get_mut("awsRegion").zip(region) {
+        *recorded = region.into();
+        text = fields.to_string();
+    }
     let resource = |resource: &Value| json!({ "ResourceType": resource["type"], "ResourceName": resource["ARN"] });
     let resources: Vec<_> = fields["resources"].as_array().into_iter().flatten().map(resource).collect();
     let mut event = json!({
