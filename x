@@ -104,11 +104,11 @@ build_env() {
     if command -v ccache >/dev/null 2>&1; then
         export CC="ccache $CC" CCACHE_DIR="$cache/ccache" CCACHE_NOHASHDIR=1
     fi
-    # CI builds once, so data for incremental builds would only cost time.
-    [ -z "${CI:-}" ] || export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
     # Each clone needs its own folder: in a shared one, cargo would mistake one clone's builds for the other's.
     export CARGO_TARGET_DIR="${BASCULE_TARGET_DIR:-$cache/build-$(pwd -P | checksum 8)}"
-    [ -d "$CARGO_TARGET_DIR" ] || [ -n "${BASCULE_TARGET_DIR:-}" ] || locked copy copy_dependencies
+    [ -d "$CARGO_TARGET_DIR" ] || [ -n "${BASCULE_TARGET_DIR:-}" ] || locked copy copy_build
+    # Where CI is set, cargo turns incremental builds off, and could then not use what a developer's clone has compiled.
+    [ ! -e "$CARGO_TARGET_DIR/copied" ] || export CARGO_PROFILE_DEV_INCREMENTAL="${CARGO_PROFILE_DEV_INCREMENTAL:-true}"
     mkdir -p "$CARGO_TARGET_DIR/reports"
     [ -n "${BASCULE_TARGET_DIR:-}" ] || pwd -P >"$CARGO_TARGET_DIR/clone"
 }
@@ -138,8 +138,11 @@ arm64_env() {
 }
 
 # Runs cargo with huge pages for the allocator of rustc, which makes it about a tenth faster. The daemon reads the same
-# variable, so this is not for commands that run it.
-compile() { MALLOC_CONF=thp:always,metadata_thp:always cargo "$@"; }
+# variable, so this is not for commands that run it. Then notes the sources, so that other clones can use the build.
+compile() {
+    MALLOC_CONF=thp:always,metadata_thp:always cargo "$@" || return
+    [ ! -e .git ] || python3 -B scripts/builds/reuse.py record "$CARGO_TARGET_DIR" || true
+}
 
 # Writes the settings of `build_env` to the file that .cargo/config.toml includes.
 write_cargo_config() {
@@ -164,18 +167,18 @@ build_rocksdb() {
     scripts/build-rocksdb "$ROCKSDB_LIB_DIR"
 }
 
-# Starts a new clone's build folder with the compiled dependencies of the clone that was used last, and deletes the
-# folders of clones that no longer exist. If the copy fails, the first build only takes longer.
-copy_dependencies() {
+# Starts a new clone's build folder with what the clone that was used last has compiled, and deletes the folders of
+# clones that no longer exist. If the copy fails, the first build only takes longer.
+copy_build() {
     [ ! -d "$CARGO_TARGET_DIR" ] || return 0
     # shellcheck disable=SC2012 # this script chose these names
     newest=$(ls -t "$cache"/build-*/clone 2>/dev/null | head -n 1)
     [ -n "$newest" ] && command -v flock >/dev/null 2>&1 || return 0
-    say "copying compiled dependencies from another clone"
+    say "copying what another clone has compiled"
     new="$CARGO_TARGET_DIR.new"
     rm -rf "$new"
-    scripts/copy-dependencies "${newest%/clone}" "$new"
-    [ ! -d "$new" ] || mv "$new" "$CARGO_TARGET_DIR"
+    python3 -B scripts/builds/reuse.py copy "${newest%/clone}" "$new" || rm -rf "$new"
+    [ ! -d "$new" ] || { : >"$new/copied" && mv "$new" "$CARGO_TARGET_DIR"; }
     for owner in "$cache"/build-*/clone; do
         # The file is empty while another run writes it.
         path=$(cat "$owner")
@@ -309,7 +312,7 @@ schema_suite() {
 ruff() {
     python_env
     "$BASCULE_AWS_PYTHON" -m ruff "$@" --no-cache benches/packet_relay.py clients/conformance clients/guides clients/python clients/rust \
-        deploy/release examples/python examples/shop scripts/site \
+        deploy/release examples/python examples/shop scripts/builds scripts/site \
         tests/aws tests/audit tests/browser tests/deployment tests/runner tests/sequences tests/supply_chain
 }
 
@@ -362,15 +365,15 @@ check_other_languages() {
         say "the workflows are NOT checked: they need actionlint"
     fi
     say "release and deployment files"
-    shellcheck --external-sources scripts/build-dist scripts/check-macos scripts/copy-dependencies scripts/install-python scripts/sizes \
+    shellcheck --external-sources scripts/build-dist scripts/check-macos scripts/install-python scripts/sizes \
         deploy/deb/* deploy/release/build deploy/release/checksums deploy/release/download-packages deploy/release/version \
         deploy/helm/bascule/scripts/* tests/deployment/run tests/deployment/install-* \
         tests/browser/install scripts/site/build examples/shop/run examples/shop/database
     "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" clients/rust deploy/release tests/deployment
-    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/site
+    "$BASCULE_AWS_PYTHON" -m mypy --strict --cache-dir "$CARGO_TARGET_DIR/mypy" --exclude /test_ scripts/builds scripts/site
     deploy/release/version >/dev/null
-    say "tests of the test runner, the license check and the site's scripts"
-    "$BASCULE_AWS_PYTHON" -B -m pytest -q -p no:cacheprovider tests/runner tests/supply_chain scripts/site
+    say "tests of the test runner, the license check and the scripts"
+    "$BASCULE_AWS_PYTHON" -B -m pytest -q -p no:cacheprovider tests/runner tests/supply_chain scripts/builds scripts/site
 }
 
 check_rust() {

@@ -68,7 +68,7 @@ const REDACTED_PEER: [&str; 6] = [
 const REDACTED_REGION: [&str; 2] = [".bascule.region.v1.HelloResponse", ".bascule.region.v1.TransferEvent"];
 
 fn main() -> Result<(), Box<dyn Error>> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../proto");
+    let root = PathBuf::from("../../proto");
     let files = contract(&root, &PACKAGES)?;
     println!("cargo::rerun-if-changed={}", root.display());
     let mut compiler = protox::Compiler::new([&root])?;

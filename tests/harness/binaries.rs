@@ -17,6 +17,8 @@ pub enum Program {
     Command,
     /// The test webhook receiver. `BASCULE_RECEIVER` overrides its path.
     Receiver,
+    /// The program that runs campaigns. `BASCULE_CAMPAIGN` overrides its path.
+    Campaign,
 }
 
 impl Program {
@@ -25,6 +27,7 @@ impl Program {
             Self::Daemon => ("basculed", "BASCULED", "bascule-daemon"),
             Self::Command => ("bascule", "BASCULE", "bascule-cli"),
             Self::Receiver => ("receiver", "BASCULE_RECEIVER", "bascule-tests"),
+            Self::Campaign => ("campaign", "BASCULE_CAMPAIGN", "bascule-tests"),
         }
     }
 
@@ -50,7 +53,10 @@ impl Program {
 }
 
 /// Returns cargo's output folder. Tests and benchmarks are in its subfolder `build/PACKAGE/HASH/out`.
-fn folder() -> Outcome<PathBuf> {
+///
+/// # Errors
+/// Fails if the system does not tell where the running program is.
+pub fn folder() -> Outcome<PathBuf> {
     let own = env::current_exe().context("the test's own binary is not known")?;
     let folder = own.parent().context("the test's own binary lies nowhere")?;
     Ok(folder.ancestors().nth(4).filter(|_| folder.ends_with("out")).unwrap_or(folder).to_owned())

@@ -42,6 +42,7 @@ pub mod producers;
 pub mod receiver;
 pub mod regions;
 pub mod released;
+pub mod repository;
 pub mod schedules;
 pub mod signature;
 pub mod small_disk;

@@ -8,8 +8,10 @@ mod commands;
 mod events;
 mod prometheus;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+
+use bascule_tests::repository::in_repository;
 
 fn deploy(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy").join(path)
+    in_repository("deploy").join(path)
 }

@@ -1,11 +1,11 @@
 //! Runs the Python tests in `tests/aws`, which drive the AWS endpoint with boto3 and the AWS CLI.
 
 use std::env;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
-use bascule_tests::binaries::Program;
+use bascule_tests::binaries::{self, Program};
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, skip};
 
 /// Declares a test for each part of the Python tests. The part `sqs` is `test_sqs.py` and `test_sqs_*.py`.
@@ -30,8 +30,8 @@ parts!(
 fn run_part(part: &str) -> Outcome {
     // With `=`, pytest does not take a value for the path of a test.
     let (own, all) = (format!("--part={part}"), format!("--parts={}", PARTS.join(" ")));
-    let records = concat!("--records=", env!("CARGO_TARGET_TMPDIR"), "/aws-records");
-    pytest(part, &[], &[&own, &all, records, "--check-docs", "-m", "not vectors and not terraform"])
+    let records = format!("--records={}", binaries::folder()?.join("aws-records").display());
+    pytest(part, &[], &[&own, &all, &records, "--check-docs", "-m", "not vectors and not terraform"])
 }
 
 #[test]
@@ -49,7 +49,7 @@ fn pytest(test: &str, needs: &[&str], arguments: &[&str]) -> Outcome {
     let output = Command::new(&python)
         .args(["-B", "-m", "pytest", "-q"])
         .args(arguments)
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("aws"))
+        .current_dir(in_repository("tests/aws"))
         .env("BASCULED", Program::Daemon.find()?)
         .env("BASCULE", Program::Command.find()?)
         .output()

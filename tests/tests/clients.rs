@@ -1,11 +1,11 @@
 //! Runs the conformance suite of the client packages, and the programs for the AWS SDKs for Go and Java.
 //! Only the Python client runs without `--long`, because `./x` installs its toolchain.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, is_long, skip};
 
 /// The exit code of a script whose toolchain is missing.
@@ -55,7 +55,7 @@ fn sdk_puts_and_receives(language: &str) -> Outcome {
 }
 
 fn script(path: &str) -> Command {
-    Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path))
+    Command::new(in_repository(path))
 }
 
 fn run(test: &str, command: &mut Command) -> Outcome {

@@ -7,6 +7,7 @@
 use std::env;
 use std::process::{Command, ExitStatus, Stdio};
 
+use bascule_tests::binaries::Program;
 use bascule_tests::{Outcome, is_long, skip};
 
 /// Set by `./x test --long` to the daemon built with fault injection.
@@ -14,12 +15,8 @@ const PLANTED_ENV: &str = "BASCULED_PLANTED";
 /// The exit code of a campaign that cannot run on this machine.
 const CANNOT_RUN: i32 = 3;
 
-/// Set by `./x test` to a copy of the campaign binary that other builds cannot overwrite.
-const CAMPAIGN_ENV: &str = "BASCULE_CAMPAIGN";
-
 fn campaign(words: &[&str]) -> Outcome<ExitStatus> {
-    let program = env::var_os(CAMPAIGN_ENV).unwrap_or_else(|| env!("CARGO_BIN_EXE_campaign").into());
-    let mut command = Command::new(program);
+    let mut command = Command::new(Program::Campaign.find()?);
     Ok(command.args(words).arg("--no-evidence").stdin(Stdio::null()).status()?)
 }
 

@@ -12,7 +12,6 @@ mod follow_queue;
 mod put_events;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -21,6 +20,7 @@ use bascule_tests::Outcome;
 use bascule_tests::client::Client;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::ledger::read_event;
+use bascule_tests::repository::in_repository;
 use bascule_tests::{is_long, skip};
 
 #[tokio::test(flavor = "multi_thread")]
@@ -61,7 +61,7 @@ async fn python_example_receives_the_events_it_puts() -> Outcome {
         return Ok(());
     }
     let daemon = Daemon::start(&Options::default())?;
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/python/put_and_receive.py");
+    let script = in_repository("examples/python/put_and_receive.py");
     let context = daemon.context_path();
     let events = if is_long() { 10_000 } else { 500 };
     let count = events.to_string();
@@ -88,7 +88,7 @@ fn the_shop_ships_orders_and_shows_its_faults() -> Outcome {
     if !is_long() || std::env::var_os("SHOP_PACKER").is_none() {
         return Ok(skip("examples::the_shop_ships_orders_and_shows_its_faults", "it runs with `./x test --long`")?);
     }
-    let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/shop/run");
+    let run = in_repository("examples/shop/run");
     let output = Command::new(run).args(["sh", "-c", SHOP_CHECK]).output()?;
     let [stdout, stderr] = [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
     ensure!(output.status.success() && stdout.contains("http://127.0.0.1:"), "{stdout}{stderr}");

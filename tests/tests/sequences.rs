@@ -25,6 +25,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
 use bascule_tests::released::{Release, ReleasedBinaries};
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, is_long, skip};
 
 #[test]
@@ -92,7 +93,7 @@ fn pytest(test: &str, daemon: &Path, selection: &str) -> Outcome {
     };
     let output = Command::new(&python)
         .args(["-B", "-m", "pytest", "-q", "-k", selection])
-        .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("sequences"))
+        .current_dir(in_repository("tests/sequences"))
         .env("BASCULED", daemon)
         .env("GRPC_VERBOSITY", "NONE")
         .output()

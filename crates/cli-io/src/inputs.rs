@@ -364,8 +364,7 @@ mod tests {
         assert!(matches!(all.document("--event", "-"), Err(Error::StdinTwice { flag: "--event" })));
         let empty = inputs(b"\r\n").document("--policy", "-").unwrap_err().to_string();
         assert!(empty.contains("`-` is empty; check the file"), "{empty}");
-        let manifest = format!("@{}/Cargo.toml", env!("CARGO_MANIFEST_DIR"));
-        assert!(all.document("--detail", &manifest).unwrap().contains("bascule-cli"));
+        assert!(all.document("--detail", "@Cargo.toml").unwrap().contains("bascule-cli"));
         assert!(matches!(all.document("--detail", "@/nowhere/at/all"), Err(Error::Unreadable { .. })));
         assert!(matches!(
             all.secret("--signing-secret-file", Path::new("/nowhere/at/all")),

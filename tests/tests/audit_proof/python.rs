@@ -6,6 +6,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 use std::{env, fs};
 
 use anyhow::Context as _;
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, skip};
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -28,7 +29,7 @@ impl Python {
             return Ok(None);
         };
         let mut command = Command::new(python);
-        command.args(["-B", concat!(env!("CARGO_MANIFEST_DIR"), "/audit/verify.py"), "--batch"]);
+        command.arg("-B").arg(in_repository("tests/audit/verify.py")).arg("--batch");
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let answers = BufReader::new(child.stdout.take().context("stdout")?);
         Ok(Some(Self { child, answers, folder: tempfile::tempdir()?, written: Files::default() }))

@@ -8,6 +8,7 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use bascule_tests::chance::TestRng;
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, is_long};
 use serde_json::Value;
 
@@ -15,7 +16,7 @@ use super::full_export::terminal;
 use super::terminal::{Terminal, files};
 
 /// The file says how it is read.
-const SETTINGS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/cli/round_trips/settings.txt");
+const SETTINGS: &str = "tests/tests/cli/round_trips/settings.txt";
 const SECRET: &str = "whsec_c2VjcmV0LXNlY3JldC1zZWNyZXQtc2VjcmV0";
 const ABBREVIATIONS: [(&str, &str); 5] = [
     ("SQS:", "arn:aws:sqs:us-east-1:000000000000:"),
@@ -150,7 +151,7 @@ fn run_cluster(settings: &str, round_count: u32, rng: &mut TestRng) -> Outcome {
 
 #[test]
 fn plan_predicts_apply_and_an_export_copies_the_cluster() -> Outcome {
-    let (settings, mut rng) = (fs::read_to_string(SETTINGS)?, TestRng::from_env("round_trips"));
+    let (settings, mut rng) = (fs::read_to_string(in_repository(SETTINGS))?, TestRng::from_env("round_trips"));
     let (cluster_count, round_count) = if is_long() { (8, 12) } else { (1, 4) };
     (0..cluster_count).try_for_each(|_| run_cluster(&settings, round_count, &mut rng))
 }

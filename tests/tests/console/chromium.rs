@@ -1,6 +1,5 @@
 //! Prepares daemons with different amounts of data, and lets `tests/browser/check.py` look at every screen of each.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::ensure;
@@ -10,6 +9,7 @@ use bascule_tests::client::{Client, signing};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, document};
 use bascule_tests::regions::{FROM, Pair, Region, TO};
+use bascule_tests::repository::in_repository;
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, failures, is_long, skip};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -49,7 +49,7 @@ fn is_skipped(scene: &str) -> Outcome<bool> {
 /// Checks `pages`, and all that links lead to from them or from the overview.
 async fn check(scene: &str, client: &Client, pages: &[&str]) -> Outcome {
     let mut command = Command::new(std::env::var(PYTHON)?);
-    command.arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("browser/check.py"));
+    command.arg(in_repository("tests/browser/check.py"));
     command.args([scene, &link_for(client).await?]).args(pages).env("PYTHONDONTWRITEBYTECODE", "1");
     let output = tokio::task::spawn_blocking(move || command.output()).await??;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&[output.stdout, output.stderr].concat()));

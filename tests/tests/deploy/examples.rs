@@ -6,8 +6,7 @@ use std::process::Command;
 use anyhow::{Context as _, ensure};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
-
-use super::units::root;
+use bascule_tests::repository::root;
 
 /// Runs `basculed` and returns its standard output. Fails on a non-zero exit code.
 pub fn basculed(words: &[&str]) -> Outcome<String> {

@@ -1,10 +1,10 @@
 //! Runs the Python tests in `tests/deployment` on a release that is built from the programs under test.
 
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, is_long, skip};
 
 const NAME: &str = "deploy::release";
@@ -16,7 +16,7 @@ fn the_package_the_image_and_the_chart_route_events() -> Outcome {
     }
     let daemon = Program::Daemon.find()?;
     let programs = daemon.parent().context("the daemon is in no folder")?;
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("deployment/run");
+    let script = in_repository("tests/deployment/run");
     let output = Command::new(script).arg("--programs").arg(programs).output().context("cannot start the tests")?;
     let (report, errors) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     ensure!(output.status.success(), "{report}{errors}");

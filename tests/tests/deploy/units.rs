@@ -9,14 +9,11 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::repository::root;
 use bascule_tests::{Outcome, skip};
 
 /// The maximum exposure score of the unit, out of 100.
 const EXPOSURE_MOST: &str = "20";
-
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 fn unit() -> Outcome<String> {
     let path = root().join("deploy/systemd/basculed.service");

@@ -10,13 +10,14 @@ use bascule_api::v1::{
 use bascule_tests::client::{Client, entry, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{ACCOUNT, TestPrincipals, allow, document, trust};
+use bascule_tests::repository::in_repository;
 use bascule_tests::wait::{self, LONG_PAUSE, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, audit, command};
 use serde_json::{Value, json};
 
 use super::{Inbox, Key, WITH_AWS, cli};
 
-const SHIPPED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../deploy/findings");
+const SHIPPED: &str = "deploy/findings";
 const EVENTS: &str = "arn:aws:events:us-east-1:000000000000";
 const RESPONSE: &str = "arn:aws:bascule:us-east-1:000000000000:target/response";
 const SERVICE: &str = r#"{"Service":"events.amazonaws.com"}"#;
@@ -25,7 +26,7 @@ const DENIALS: usize = 20;
 
 fn start() -> Outcome<Daemon> {
     let daemon = Daemon::start(&Options::small().set(WITH_AWS))?;
-    let applied = command::run(&daemon, &["apply", SHIPPED])?;
+    let applied = command::run(&daemon, &["apply", &in_repository(SHIPPED).to_string_lossy()])?;
     ensure!(applied.code == Some(0) && !applied.errors.contains("warning"), "{applied:?}");
     Ok(daemon)
 }
@@ -115,7 +116,10 @@ async fn a_misused_key_is_deactivated_and_the_audit_log_shows_why() -> Outcome {
     inbox.expect(&client, "AccessKeyChanged", "user/last").await?;
     let changes = inbox.all("AccessKeyChanged", "user/stolen");
     ensure!(changes.len() == 2 && stolen.is_active(&client).await?, "{changes:#?}");
-    ensure!(command::run(&daemon, &["plan", SHIPPED, "--detailed-exitcode"])?.code == Some(0));
+    ensure!(
+        command::run(&daemon, &["plan", &in_repository(SHIPPED).to_string_lossy(), "--detailed-exitcode"])?.code
+            == Some(0)
+    );
     daemon.end()
 }
 

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 use bascule_tests::Outcome;
 use bascule_tests::binaries::Program;
 use bascule_tests::chance::TestRng;
+use bascule_tests::repository::in_repository;
 
 use super::{mutate, run};
 
@@ -19,7 +20,7 @@ const COMPLAINTS_FACTOR: usize = 64;
 
 #[test]
 fn fuzzed_configurations_are_valid_or_rejected() -> Outcome {
-    let example = fs::read(concat!(env!("CARGO_MANIFEST_DIR"), "/../config/basculed.toml"))?;
+    let example = fs::read(in_repository("config/basculed.toml"))?;
     let small = b"[node]\ndata = \"/d\"\nregion = \"us-east-1\"\naccount = \"000000000000\"\n[listen]\ngrpc = \"127.0.0.1:0\"\n".to_vec();
     let corpus = [example, small];
     let (folder, program) = (tempfile::tempdir()?, Program::Daemon.find()?);

@@ -2,17 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use anyhow::ensure;
 use bascule_tests::Outcome;
+pub use bascule_tests::repository::root;
 
 /// File contents by path from the repository's root.
 pub type Files = BTreeMap<String, String>;
-
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
-}
 
 /// Reads the text files below `folder` whose names end with `suffix`.
 pub fn files(folder: &str, suffix: &str) -> Outcome<Files> {

@@ -10,13 +10,10 @@ use anyhow::{Context as _, ensure};
 use bascule_tests::binaries::Program;
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan, Ways};
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, skip};
 
 use super::shell::{contains, run, sh};
-
-fn in_tree(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
-}
 
 fn is_root() -> Outcome<bool> {
     Ok(tempfile::tempfile()?.metadata()?.uid() == 0)
@@ -32,7 +29,7 @@ fn the_package_installs_and_a_purge_keeps_the_keys() -> Outcome {
         )?);
     }
     let (folder, daemon) = (tempfile::tempdir()?, Program::Daemon.find()?);
-    let mut build = Command::new(in_tree("deploy/deb/build"));
+    let mut build = Command::new(in_repository("deploy/deb/build"));
     build.arg("--programs").arg(daemon.parent().context("no folder")?).arg("--out").arg(folder.path());
     let output = run(build.env("DPKG_DEB_COMPRESSOR_TYPE", "none"), 0)?;
     let package = output.lines().next().context("no path was printed")?;
@@ -71,7 +68,7 @@ fn the_package_installs_and_a_purge_keeps_the_keys() -> Outcome {
 
 /// Copies the sample configuration into `home`, changing only paths and ports.
 fn sample_configuration(home: &Path) -> Outcome<PathBuf> {
-    let mut text = fs::read_to_string(in_tree("config/basculed.toml"))?
+    let mut text = fs::read_to_string(in_repository("config/basculed.toml"))?
         .replace("/var/lib/bascule", "data")
         .replace("/etc/bascule/", "");
     let grpc = TcpListener::bind("127.0.0.1:0")?;

@@ -25,6 +25,7 @@ use bascule_providers::folder::KeyFolder;
 use bascule_providers::registry::Registry;
 use bascule_providers::transfer::KeyTransfer;
 use bascule_tests::chance::SystemAmbient;
+use bascule_tests::repository::in_repository;
 use bascule_tests::tasks::Tasks;
 use bascule_tests::wait::{WAIT_TIMEOUT, until};
 use bascule_tests::{Outcome, skip};
@@ -125,7 +126,7 @@ impl Peer {
         std::os::unix::fs::symlink("vault-ca.pem", self.path("ca.pem"))?;
         let mount = async || Ok(self.vault("sys/mounts/transit", json!({ "type": "transit" })).await.ok());
         until("Vault starts", 4 * WAIT_TIMEOUT, mount).await?;
-        let manual = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/security/key-providers.md"))?;
+        let manual = fs::read_to_string(in_repository("docs/security/key-providers.md"))?;
         self.vault("sys/policies/acl/bascule", json!({ "policy": between(&manual, "```hcl", "```")? })).await?;
         let rule = manual.lines().find(|line| line.starts_with("path") && line.contains("CLUSTER-ACCOUNT-"));
         let rule = rule.context("no rule for destroying keys")?;

@@ -19,6 +19,7 @@ use std::time::Duration;
 use anyhow::{Context as _, ensure};
 use bascule_tests::contract::DescriptorClient;
 use bascule_tests::daemon::{Daemon, Options};
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, another_day, wait};
 use serde::Deserialize;
 use serde_json::Value;
@@ -56,7 +57,7 @@ struct FixtureOrigin {
 }
 
 fn fixture() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1")
+    in_repository("tests/fixtures/format-1")
 }
 
 /// A daemon running on a fresh copy of one fixture variant.

@@ -7,6 +7,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::ensure;
 use bascule_tests::binaries::Program;
+use bascule_tests::repository::in_repository;
 use bascule_tests::{Outcome, skip};
 
 /// Returns the folder of one format, or records a skip. The default is `fixtures` beside `BASCULE_RELEASED`.
@@ -23,7 +24,7 @@ fn recorded(format: &str, test: &str) -> Outcome<Option<PathBuf>> {
 #[test]
 fn format_1_is_the_folder_that_its_own_test_opens() -> Outcome {
     let Some(folder) = recorded("format-1", "format_1_is_the_folder_that_its_own_test_opens")? else { return Ok(()) };
-    let copy = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/format-1");
+    let copy = in_repository("tests/fixtures/format-1");
     for name in ["fixture.json", "fixture.tar.xz"] {
         ensure!(fs::read(folder.join(name))? == fs::read(copy.join(name))?, "`{name}` differs from {}", copy.display());
     }

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+pub use bascule_tests::repository::root;
 use serde_json::Value;
 
 /// A source file's text and its `/`-separated path from the project root.
@@ -80,12 +81,6 @@ impl Package {
 pub fn assert_no_findings(findings: &[Finding]) {
     let list: Vec<String> = findings.iter().map(Finding::to_string).collect();
     assert!(list.is_empty(), "{} finding(s):\n{}", list.len(), list.join("\n"));
-}
-
-/// The root of the tree.
-pub fn root() -> PathBuf {
-    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
-    tests.parent().expect("the tests package lies in the root of the tree").to_owned()
 }
 
 /// Returns every Rust file in the crates, tests and benchmarks.

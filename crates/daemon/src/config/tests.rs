@@ -221,7 +221,7 @@ fn relative_paths_resolve_against_the_config_folder() {
 
 #[test]
 fn example_config_is_valid_and_lists_every_default() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
+    let path = std::path::absolute("../../config/basculed.toml").unwrap();
     let text = std::fs::read_to_string(&path).unwrap();
     let example = read(&ConfigSources { file: Some(path), ..ConfigSources::default() }).unwrap();
     // Apart from the required keys, every value in the example must equal its default.
@@ -263,7 +263,7 @@ fn commented(line: &str) -> Option<&str> {
 
 #[test]
 fn commented_out_example_settings_are_valid() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../config/basculed.toml");
+    let path = std::path::absolute("../../config/basculed.toml").unwrap();
     let text = std::fs::read_to_string(path).unwrap();
     let key = bascule_keyring::recovery::RecoveryKey::generate(&crate::process::system::System).unwrap();
     let text = text.replace("PUBLIC KEY", &key.public().to_string());
@@ -309,7 +309,7 @@ fn incomplete_seals_and_certificates_are_refused() {
 
 /// Asserts that a checked-in file matches the generated text.
 fn golden(path: &str, command: &str, text: &str) {
-    let whole = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(path);
+    let whole = Path::new("../..").join(path);
     let expected = std::fs::read_to_string(whole).unwrap_or_default();
     assert!(text == expected, "{path} is old: `./x cargo run -q -p bascule-daemon -- {command} > {path}`");
 }

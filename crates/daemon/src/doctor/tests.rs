@@ -564,7 +564,7 @@ fn mixed() -> DoctorReport {
 }
 
 fn golden(name: &str, text: &str) {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden").join(name);
+    let path = Path::new("golden").join(name);
     if std::env::var_os("BASCULE_BLESS").is_some() {
         std::fs::write(&path, text).unwrap();
     }

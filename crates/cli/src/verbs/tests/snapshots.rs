@@ -363,7 +363,7 @@ async fn output_matches_the_snapshots() {
         let _ = fs::remove_dir_all(folder.path().join("export"));
     }
     assert!(!text.contains("hunter2"));
-    let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("src/verbs/tests/snapshots.txt");
+    let path = PathBuf::from("src/verbs/tests/snapshots.txt");
     if std::env::var_os("BASCULE_SNAPSHOTS").is_some_and(|value| value == "write") {
         fs::write(&path, &text).unwrap();
     }

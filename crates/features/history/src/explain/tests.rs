@@ -260,7 +260,7 @@ fn the_manual_lists_every_reason() {
         let (reason, advice) = (word(reason.as_str_name()), names.fill(&advice.replace("{region}", "REGION")));
         table.push_str(&format!("| `{reason}` | {outcome} | {meaning} | {advice} |\n"));
     }
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/reference/event-reasons.md");
+    let path = "../../../docs/reference/event-reasons.md";
     let page = std::fs::read_to_string(path).unwrap();
     let (before, rest) = page.split_once(MARKER).unwrap();
     let expected = format!("{before}{MARKER}{table}{}", &rest[rest.find("\n\n").unwrap() + 1..]);
