@@ -140,6 +140,7 @@ fn with_unit(name: &str, value: u128) -> String {
         "chars" => (value, "characters"),
         "mib" => (value, "MiB"),
         "percent" => (value, "%"),
+        "entries" if value == 1 => (value, "entry"),
         other if other.ends_with('s') => (value, other),
         _ => (value, ""),
     };

@@ -114,8 +114,9 @@ fn api_rows() -> Outcome<String> {
         let tokens = tokens(row)?;
         let parts: Vec<&str> = tokens.iter().map(|(Token::Word(it) | Token::Text(it))| it.as_str()).collect();
         let [name, _, level, about, names @ ..] = &parts[..] else { continue };
-        rows +=
-            &format!("- `{name}`, for each {}: {}.\n  - `{}`\n", level.to_lowercase(), cell(about), names.join("`, `"));
+        let exported =
+            if names.is_empty() { "not in Prometheus".to_owned() } else { format!("`{}`", names.join("`, `")) };
+        rows += &format!("- `{name}`, for each {}: {}.\n  - {exported}\n", level.to_lowercase(), cell(about));
     }
     ensure!(!rows.is_empty(), "{API_METRICS} has no table of metrics");
     Ok(rows)
