@@ -43,7 +43,7 @@ pub enum Verb {
     /// schedules.
     ///
     /// The event source mapping of a queue, and SAM's `SQS` event, become a pipe to the function, with a role named
-    /// `pipe-NAME`. The function then gets an array of messages, without `Records` around it. A pipe from self-managed
+    /// `pipe-NAME`. The function gets the messages in `Records`, as it does in AWS. A pipe from self-managed
     /// Kafka gets a connection of that name. Pipes and mappings with other sources are left out.
     ///
     /// An unquoted `yes`, `no`, `on` or `off` is a boolean only in conditions and boolean properties. Unlike in

@@ -35,7 +35,7 @@ commands! {
     ctx;
     /// Add a target to a rule, or several with `--file`; replaces existing targets with the same id
     ///
-    /// An omitted setting gets its default. To keep the other settings of a target, use `target update`.
+    /// An omitted setting gets its default, except `--ordered`. To keep the other settings, use `target update`.
     Put(it: Box<Put>) => on_bus(it.bus.clone(), Box::pin(put(*it, ctx))).await;
     /// Change some settings of a target; omitted settings stay unchanged, also its URL and signing secret
     ///
