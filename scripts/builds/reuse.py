@@ -1,7 +1,7 @@
 """Starts a new clone's build folder with what another clone has compiled. Run it in the root of a clone.
 
     reuse.py record BUILD    after a build: notes in BUILD the content and time of each source file
-    reuse.py copy FROM TO    copies FROM to TO, and gives each unchanged source file the time that FROM has noted
+    reuse.py copy FROM TO    copies FROM to TO, and sets the times of the copies and of the source files
 
 Cargo compares only the times of files. After `copy`, it sees the other clone with the differing files just edited.
 """
@@ -88,19 +88,36 @@ def copy_profile(source: Path, target: Path, noted: Record | None) -> None:
             move_inputs(listing, noted["clone"])
 
 
+def renew_times(target: Path, noted: Record) -> None:
+    """Moves the copied files and the sources to the present, in the order that they had in the other clone.
+
+    Giving the sources their old times instead would hide edits from another build folder of this clone.
+    """
+    times = {str(path): path.lstat().st_mtime_ns for path in target.rglob("*")}
+    times |= {path: modified for path, (_, modified) in noted["sources"].items() if os.path.exists(path)}
+    renewed = {old: new for new, old in enumerate(sorted(set(times.values())), start=time.time_ns())}
+    for path, old in times.items():
+        os.utime(path, ns=(renewed[old], renewed[old]), follow_symlinks=False)
+    # The contents are compared last, so that an edit in the meantime is seen.
+    found = digests()
+    for path, (digest, _) in noted["sources"].items():
+        if found.get(path) != digest and os.path.exists(path):
+            os.utime(path)
+
+
 def copy(source: Path, target: Path) -> None:
-    noted: Record | None = json.loads((source / RECORD).read_text()) if (source / RECORD).exists() else None
+    can_compare = (source / RECORD).exists() and Path(".git").exists()
+    noted: Record | None = json.loads((source / RECORD).read_text()) if can_compare else None
     for lock in source.glob("*/.cargo-build-lock"):
         with lock.open() as file:
             # The lock keeps a build from changing the files meanwhile.
-            subprocess.run(["flock", "--shared", "--wait=60", "0"], stdin=file, check=True)
-            copy_profile(lock.parent, target / lock.parent.name, noted)
-    if noted is None:
-        return
-    for path, digest in digests().items():
-        old_digest, old_time = noted["sources"].get(path, ("", 0))
-        modified = old_time if digest == old_digest else time.time_ns()
-        os.utime(path, ns=(modified, modified))
+            if subprocess.run(["flock", "--shared", "--wait=60", "0"], stdin=file).returncode == 0:
+                copy_profile(lock.parent, target / lock.parent.name, noted)
+            else:
+                print(f"x: a build is running in {lock.parent}, so that folder is not copied", file=sys.stderr)
+    if noted is not None and target.exists():
+        renew_times(target, noted)
+        record(target)
 
 
 if __name__ == "__main__":

@@ -119,3 +119,36 @@ def test_what_was_built_after_the_last_record_is_compiled_again(tmp_path, has_re
     first.compile()
     second.reuse("copy", first.build, second.build)
     assert second.compile() == expected
+
+
+def test_what_was_outdated_in_the_first_clone_stays_outdated(tmp_path):
+    edit = {"docs/page.md": "new"}
+    first, second = Clone(tmp_path / "first", {}), Clone(tmp_path / "second", edit)
+    first.compile()
+    write(first.folder, edit)
+    first.reuse("record", first.build)
+    second.reuse("copy", first.build, second.build)
+    assert second.compile() == ["bascule_top"]
+
+
+def test_another_build_folder_of_the_clone_still_sees_an_edit(tmp_path):
+    edit = {"docs/page.md": "new"}
+    first, second = Clone(tmp_path / "first", edit), Clone(tmp_path / "second", {})
+    first.compile()
+    first.reuse("record", first.build)
+    second.compile()
+    write(second.folder, edit)
+    second.reuse("copy", first.build, tmp_path / "copy")
+    assert "bascule_top" in second.compile()
+
+
+def test_a_copy_can_be_copied_and_an_archive_gets_only_the_dependencies(tmp_path):
+    first, second, third, archive = (Clone(tmp_path / name, {}) for name in ["first", "second", "third", "archive"])
+    first.compile()
+    first.reuse("record", first.build)
+    second.reuse("copy", first.build, second.build)
+    third.reuse("copy", second.build, third.build)
+    assert third.compile() == []
+    shutil.rmtree(archive.folder / ".git")
+    archive.reuse("copy", first.build, archive.build)
+    assert archive.compile() == BOTH
