@@ -107,8 +107,6 @@ build_env() {
     # Each clone needs its own folder: in a shared one, cargo would mistake one clone's builds for the other's.
     export CARGO_TARGET_DIR="${BASCULE_TARGET_DIR:-$cache/build-$(pwd -P | checksum 8)}"
     [ -d "$CARGO_TARGET_DIR" ] || [ -n "${BASCULE_TARGET_DIR:-}" ] || locked copy copy_build
-    # Where CI is set, cargo turns incremental builds off, and could then not use what a developer's clone has compiled.
-    [ ! -e "$CARGO_TARGET_DIR/copied" ] || export CARGO_PROFILE_DEV_INCREMENTAL="${CARGO_PROFILE_DEV_INCREMENTAL:-true}"
     mkdir -p "$CARGO_TARGET_DIR/reports"
     [ -n "${BASCULE_TARGET_DIR:-}" ] || pwd -P >"$CARGO_TARGET_DIR/clone"
 }
@@ -140,7 +138,11 @@ arm64_env() {
 # Runs cargo with huge pages for the allocator of rustc, which makes it about a tenth faster. The daemon reads the same
 # variable, so this is not for commands that run it. Then notes the sources, so that other clones can use the build.
 compile() {
-    MALLOC_CONF=thp:always,metadata_thp:always cargo "$@" || return
+    (
+        # Where CI is set, cargo turns incremental builds off, and then cannot use what a developer has compiled.
+        [ ! -e "$CARGO_TARGET_DIR/copied" ] || unset CI
+        MALLOC_CONF=thp:always,metadata_thp:always cargo "$@"
+    ) || return
     [ ! -e .git ] || python3 -B scripts/builds/reuse.py record "$CARGO_TARGET_DIR" || true
 }
 
