@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use bascule_api::admin::v1::{GrowClusterRequest, Growth};
 use bascule_api::v1::{HttpParameters, PutEventsRequestEntry, Target};
 use bascule_tests::Outcome;
@@ -178,9 +178,13 @@ async fn three_nodes_and_groups_become_six_and_twelve_and_keys_keep_their_order(
         Ok(called.is_complete(rounds)?.then_some(()))
     })
     .await?;
-    let status = nodes.status(1).await?;
-    let mut leaders: Vec<u64> = status.groups[1..=6].iter().map(|group| group.leader_node_id).collect();
-    leaders.sort_unstable();
-    assert_eq!(leaders, [1, 2, 3, 4, 5, 6], "each node leads one key group");
+    // After a kill or an election, leadership returns to the preferred node only after a pause.
+    let mut leaders = Vec::new();
+    let balanced = until_every(LONG_PAUSE, "each node leads one key group", STEP_LIMIT, async || {
+        leaders = nodes.status(1).await?.groups[1..=6].iter().map(|group| group.leader_node_id).collect();
+        leaders.sort_unstable();
+        Ok((leaders == [1, 2, 3, 4, 5, 6]).then_some(()))
+    });
+    balanced.await.with_context(|| format!("the leaders are {leaders:?}"))?;
     nodes.end()
 }

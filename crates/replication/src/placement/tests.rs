@@ -74,6 +74,26 @@ fn spread(counts: impl Iterator<Item = usize> + Clone) -> usize {
 }
 
 #[test]
+fn each_node_leads_one_key_group_in_whatever_order_nodes_and_groups_are_added() {
+    let six = nodes("abcabc");
+    for order in [[3, 4, 5], [3, 5, 4], [4, 3, 5], [4, 5, 3], [5, 3, 4], [5, 4, 3]] {
+        for nodes_at_growth in 1..=6 {
+            let (mut active, mut all) = (Vec::new(), initial_assignments(3));
+            let mut groups = shards(3);
+            for place in [0, 1, 2].into_iter().chain(order) {
+                active.push(six[place].clone());
+                for count in [groups.len() as u32, if active.len() >= nodes_at_growth { 12 } else { 3 }] {
+                    groups = shards(count);
+                    let key_groups = (active.len() / 3 * 3).clamp(3, groups.len());
+                    all = carried_out(&all, &super::plan(&active, (&groups, key_groups), &all, 3));
+                }
+            }
+            assert!(loads(&six, &all[1..=6]).values().all(|load| *load == (3, 1)), "{order:?}, {nodes_at_growth}");
+        }
+    }
+}
+
+#[test]
 fn each_node_leads_one_key_group_as_the_cluster_grows() {
     let (groups, mut all) = (shards(12), initial_assignments(12));
     for zones in ["abc", "abcabc", "abcabcabc"] {
