@@ -132,7 +132,8 @@ export class Client extends Services {
    * Calls `handler` for each message until it is stopped, and then lets running handlers finish. A message stays hidden
    * while its handler runs, and is deleted when that succeeds. A failure goes to `console.warn` and to the server. The
    * message comes again after its visibility timeout, or as `backoff` says. To decide that itself, the handler throws
-   * `RetryAfter` or `GiveUp`. Throws if the subscription cannot start or go on.
+   * `RetryAfter` or `GiveUp`. An error that it returns counts as thrown. Throws if the subscription cannot start or go
+   * on, or if the handler returns a generator.
    */
   consume(queueName: string, handler: Handler<JsonMessage>, options: ConsumeOptions = {}): Promise<void> {
     const { visibilityTimeout } = options;

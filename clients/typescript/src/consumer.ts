@@ -1,5 +1,6 @@
 // Runs a handler for each message of a queue, and lets running handlers finish at shutdown.
 import { setTimeout as sleep } from "node:timers/promises";
+import { types } from "node:util";
 import { type Backoff, backoffOf, backoffSeconds, failureOf, GiveUp, RetryAfter } from "./failure.js";
 import { type Feed, TIMER_MAX_MS } from "./feed.js";
 import type { QueueMessage } from "./generated/bascule/v1/queues_pb.js";
@@ -22,6 +23,13 @@ export interface ConsumeOptions {
   drainMs?: number;
   /** Delays failed messages; `true` means the defaults. Without it, they come again after their visibility timeout. */
   backoff?: Backoff | boolean;
+}
+
+/** Ends `consume`. Nothing iterates over a handler's result, so the body of a generator has not run. */
+class GeneratorError extends TypeError {
+  constructor() {
+    super("the handler returned a generator, so its work was not done; pass a function without `*` and `yield`");
+  }
 }
 
 /** @internal */
@@ -79,11 +87,14 @@ async function work(
     const name = `message ${lease.message.messageId} of ${feed.queueName}`;
     feed.inbox.hold(lease, performance.now() + maxExtensionMs);
     try {
-      await handler(withJson(lease.message));
+      const result = await handler(withJson(lease.message));
+      if (result instanceof Error) throw result;
+      if (types.isGeneratorObject(result)) throw new GeneratorError();
       await feed.receipts.delete(lease.message.receiptHandle).catch((error: unknown) => {
         console.warn(`bascule: cannot acknowledge ${name}, which may come again:`, error);
       });
     } catch (error) {
+      if (error instanceof GeneratorError) throw error;
       if (error instanceof GiveUp) console.warn(`bascule: the handler gave up ${name}:`, error);
       else if (!(error instanceof RetryAfter)) console.warn(`bascule: the handler failed for ${name}:`, error);
       const failure = failureOf(error, backoff && backoffSeconds(backoff, lease.message.receiveCount, Math.random()));

@@ -139,7 +139,8 @@ class Client(Services):
 
         A message stays hidden while its handler runs, for up to `max_extension`, and is deleted when it returns. If it
         raises, that is logged and reported to the server. The message comes again after its visibility timeout, or as
-        `backoff` says. To decide that itself, the handler raises `RetryAfter` or `GiveUp`.
+        `backoff` says. To decide that itself, the handler raises `RetryAfter` or `GiveUp`. An exception that it returns
+        counts as raised. A handler that is async or a generator ends the call with `TypeError`, and keeps its message.
 
         Without `stop`, a call in the main thread stops at SIGINT or SIGTERM. Running handlers then have `drain_timeout`
         to finish. Raises `Error` if the subscription cannot start or go on.

@@ -31,6 +31,12 @@ def check_options(concurrency: int, max_extension: float, drain_timeout: float, 
         raise TypeError(f"backoff must be a bascule.Backoff, but has the type {type(backoff).__name__}")
 
 
+def refuse_generator(result: object) -> None:
+    """Nothing iterates over a handler's result, so the body of a generator has not run."""
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise TypeError("the handler returned a generator, so its work was not done; pass a function without `yield`")
+
+
 def report(feed: Feed, lease: Lease, error: BaseException, backoff: Backoff | None) -> None:
     """Logs a handler's error and tells the server. If that fails, the message comes again after its timeout."""
     name = f"message {lease.message.message_id} of {feed.queue}"
@@ -115,9 +121,12 @@ class Consumer:
         name = f"message {message.message_id} of {self._feed.queue}"
         try:
             result = self._handler(message)
+            if isinstance(result, BaseException):
+                raise result
         except Exception as error:
             report(self._feed, lease, error, self._backoff)
             return
+        refuse_generator(result)
         if inspect.isawaitable(result):
             raise TypeError("the handler is async, so its work was not done; pass a function that blocks")
         try:

@@ -85,6 +85,9 @@ class Client(Services):
         A message is deleted when its handler returns, and comes again if it raises: after its visibility timeout, or as
         `backoff` says. To decide that itself, the handler raises `RetryAfter` or `GiveUp`. At the end, running handlers
         have `drain_timeout` seconds to finish, and are then cancelled. It installs no signal handlers.
+
+        An exception that a handler returns counts as raised. A handler that is not async, or that returns a generator
+        or a coroutine, ends the call with `TypeError`, and keeps its message.
         """
         check_options(concurrency, max_extension, drain_timeout, backoff)
         reader = self._reader(queue, concurrency, visibility_timeout, prefetch=False)

@@ -6,7 +6,7 @@ import inspect
 import logging
 from collections.abc import Awaitable, Callable
 
-from ..consumer import report
+from ..consumer import refuse_generator, report
 from ..errors import Error
 from ..failures import Backoff
 from ..feed import Feed
@@ -71,8 +71,11 @@ class Consumer:
         message = ReceivedMessage(lease.message)
         name = f"message {message.message_id} of {feed.queue}"
         try:
-            if is_async := inspect.isawaitable(work := self._handler(message)):
-                await work
+            work = self._handler(message)
+            is_async = inspect.isawaitable(work)
+            result = await work if is_async else work
+            if is_async and isinstance(result, BaseException):
+                raise result
         except (Exception, asyncio.CancelledError) as error:
             # A handler that awaits a cancelled task has failed, but nobody has asked its worker to stop.
             if isinstance(error, asyncio.CancelledError) and (task := asyncio.current_task()) and task.cancelling():
@@ -82,6 +85,9 @@ class Consumer:
             except ValueError:
                 _log.error("the handler failed for %s after the client was closed", name, exc_info=error)
             return
+        refuse_generator(result)
+        if inspect.iscoroutine(result):
+            raise TypeError("the handler returned a coroutine, so its work was not done; `await` it in the handler")
         if not is_async:
             raise TypeError("the handler is not async, so it blocks the event loop; define it with `async def`")
         try:
