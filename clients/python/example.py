@@ -4,8 +4,8 @@ import sys
 
 from bascule import Client
 
-with Client(sys.argv[1]) as client:
+with Client(sys.argv[1]) as client, client.subscribe("orders") as orders:
     client.put("shop", "Order", {"id": 1})
-    message = next(client.subscribe("orders").messages())
+    message = next(orders.messages())
     print(message.body)
     message.ack()

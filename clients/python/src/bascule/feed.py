@@ -41,7 +41,7 @@ class Feed:
         self._inbox = Inbox(credits, prefetch)
         self._inbox.visibility = visibility
         self._stream: Stream | None = None
-        self._closed = False
+        self._closed = self._abandoned = False
         self._failure: Exception | None = None
         stream = endpoints.run(self._open, Repeat.FREELY, hurry=True)
         if self._inbox.visibility is None:
@@ -116,13 +116,20 @@ class Feed:
 
     def close(self) -> None:
         with self._changed:
-            self._closed = True
-            self._inbox.give_up()
-            self._readable.notify_all()
-            self.on_readable()
-            self._steer()
-            self._changed.notify_all()
+            self._start_closing()
             self._changed.wait_for(self._inbox.has_returned_all, CLOSE_TIMEOUT)
+
+    def abandon(self) -> None:
+        """Closes the feed at the next tick. It takes no lock, because a finalizer can interrupt any code."""
+        self._abandoned = True
+
+    def _start_closing(self) -> None:
+        self._closed = True
+        self._inbox.give_up()
+        self._readable.notify_all()
+        self.on_readable()
+        self._steer()
+        self._changed.notify_all()
 
     def _describe(self, attempt: Attempt) -> int:
         method, request = QueuesStub(attempt.channel).DescribeQueue, pb.DescribeQueueRequest(queue_name=self.queue)
@@ -144,6 +151,8 @@ class Feed:
         while True:
             time.sleep(TICK)
             with self._changed:
+                if self._abandoned and not self._closed:
+                    self._start_closing()
                 if (self._closed or self._failure) and self._inbox.is_empty():
                     return
                 self._inbox.tick(time.monotonic())

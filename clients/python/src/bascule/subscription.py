@@ -14,7 +14,7 @@ class Subscription:
 
     `messages` yields messages that acknowledge themselves. Iteration and `receive` give the API's `QueueMessage`.
     A message that is not acknowledged comes again after its visibility timeout. Interruptions are logged as warnings
-    to the logger `bascule`.
+    to the logger `bascule`. It closes itself once nothing refers to it or to one of its iterators.
     """
 
     def __init__(self, feed: Feed) -> None:
@@ -66,3 +66,6 @@ class Subscription:
 
     def __exit__(self, *_: object) -> None:
         self.close()
+
+    def __del__(self) -> None:
+        self._feed.abandon()

@@ -47,6 +47,10 @@ class Reader:
     def close_soon(self) -> None:
         threads.start(self._close)
 
+    def abandon(self) -> None:
+        """Closes the feed soon after it has opened. Unlike `close_soon`, it is safe in a finalizer."""
+        self._opening.add_done_callback(lambda it: None if it.exception() else it.result().abandon())
+
     def _close(self) -> None:
         if self._opening.exception() is None:
             self._opening.result().close()

@@ -41,7 +41,10 @@ class Message(ReceivedMessage):
 
 
 class Subscription:
-    """Created by `Client.subscribe`. Use `async for`, or `receive`. Tasks of one loop can share it."""
+    """Created by `Client.subscribe`. Use `async for`, or `receive`. Tasks of one loop can share it.
+
+    It closes itself once nothing refers to it.
+    """
 
     def __init__(self, reader: Reader, pool: Pool) -> None:
         self._reader, self._pool = reader, pool
@@ -80,3 +83,6 @@ class Subscription:
 
     async def __aexit__(self, *_: object) -> None:
         await self.close()
+
+    def __del__(self) -> None:
+        self._reader.abandon()
