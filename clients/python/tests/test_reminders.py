@@ -57,6 +57,21 @@ def test_a_bad_argument_is_refused(when, body, error, text):
         reminders.build("a", when, body, NOW)
 
 
+@pytest.mark.parametrize("name", ["order:1", "", "a" * 65, "é", "a\n", "a/b"])
+def test_a_bad_name_is_refused_before_any_call(name):
+    server = Server()
+    for call in (lambda: reminders.build(name, NOW, "b", NOW), lambda: reminders.Reminders(server).cancel("q", name)):
+        with pytest.raises(ValueError, match=r"1 to 64 characters from `\.-_A-Za-z0-9`") as raised:
+            call()
+        assert isinstance(raised.value, Error) and raised.value.reason == "VALIDATION_FAILED"
+    assert server.requests == []
+
+
+@pytest.mark.parametrize("name", [".-_AZaz09", "a" * 64])
+def test_a_good_name_is_kept(name):
+    assert reminders.build(name, NOW, "b", NOW).name == name
+
+
 @pytest.mark.parametrize(
     ("queue", "name", "message_group"),
     [("q", "q", ""), ("arn:aws-cn:sqs:r:123:q", "q", ""), ("q.fifo", "q.fifo", "order-1")],

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { types } from "node:util";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { jsonText } from "./detail.js";
-import { BasculeError, withAdvice } from "./error.js";
+import { BasculeError, refusal, withAdvice } from "./error.js";
 import { ActionAfterCompletion, type CreateScheduleRequestSchema } from "./generated/bascule/v1/schedules_pb.js";
 import type { Warning } from "./generated/bascule/v1/warning_pb.js";
 import type { Services } from "./generated/services.js";
@@ -126,6 +126,9 @@ function groupOf(queue: string, name: string): string {
   for (const [field, value] of Object.entries<unknown>({ queue, name })) {
     if (typeof value !== "string") throw misfit(field, kindOf(value), "a string");
   }
+  // The server checks rights first, and a policy for a group covers no invalid name, so it would deny access.
+  if (!/^[.\-_A-Za-z0-9]{1,64}$/.test(name))
+    throw refusal("VALIDATION_FAILED", "name is invalid; give it 1 to 64 characters from `.-_A-Za-z0-9`");
   const queueName = queue.slice(queue.lastIndexOf(":") + 1);
   if (queueName.length < 1 || queueName.length > QUEUE_NAME_MAX_CHARS)
     throw new RangeError(

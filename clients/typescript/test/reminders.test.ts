@@ -68,6 +68,17 @@ test("a bad argument is refused before any call", async () => {
   assert.equal(server.lookups, 0);
 });
 
+test("a bad name is refused before any call", async () => {
+  const { reminders, requests } = new Server();
+  const expected = { reason: "VALIDATION_FAILED", message: /1 to 64 characters from `\.-_A-Za-z0-9`/ };
+  for (const name of ["order:1", "", "a".repeat(65), "é", "a\n", "a/b"]) {
+    await assert.rejects(reminders.put("q", name, { days: 1 }, "b"), expected);
+    await assert.rejects(reminders.cancel("q", name), expected);
+  }
+  assert.equal(requests.length, 0);
+  for (const name of [".-_AZaz09", "a".repeat(64)]) await reminders.put("q", name, { days: 1 }, "b");
+});
+
 test("the schedule", async () => {
   for (const [queue, name, messageGroup] of [
     ["q", "q", undefined],

@@ -2,11 +2,12 @@
 
 import functools
 import logging
+import re
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
 from . import entries
-from .errors import Error
+from .errors import Error, Kind
 from .services import Services
 from .v1 import schedules_pb2 as pb
 
@@ -22,6 +23,10 @@ When = datetime | timedelta
 _log = logging.getLogger("bascule")
 
 
+class _InvalidNameError(Error, ValueError):
+    """A bad argument. It also has the reason that an invalid name has in the clients of all languages."""
+
+
 class Reminder(NamedTuple):
     name: str
     expression: str
@@ -34,7 +39,7 @@ def build(name: str, when: When, body: object, now: datetime) -> Reminder:
     if not text:
         # The Scheduler would send an event of its own instead.
         raise ValueError("body must have at least 1 character, but is empty")
-    return Reminder(entries.text("name", name), _expression(when, now), text)
+    return Reminder(_name(name), _expression(when, now), text)
 
 
 class Reminders:
@@ -61,7 +66,7 @@ class Reminders:
 
     def cancel(self, queue: str, name: str) -> bool:
         try:
-            self._schedules.delete_schedule(group_name=_group(queue), name=entries.text("name", name))
+            self._schedules.delete_schedule(group_name=_group(queue), name=_name(name))
         except Error as error:
             if error.reason == "RESOURCE_NOT_FOUND":
                 # Otherwise a mistyped queue would look like a reminder that was already sent.
@@ -93,6 +98,14 @@ class Reminders:
                 if error.reason != "RESOURCE_NOT_FOUND":
                     raise
         return self._schedules.create_schedule(create)
+
+
+def _name(name: str) -> str:
+    """The server checks rights first, and a policy for a group covers no invalid name, so it would deny access."""
+    if not re.fullmatch(r"[.\-_A-Za-z0-9]{1,64}", entries.text("name", name)):
+        text = f"name must have 1 to 64 characters from `.-_A-Za-z0-9`, but is {name!r:.100}"
+        raise _InvalidNameError(Kind.REFUSED, text, "VALIDATION_FAILED")
+    return name
 
 
 def _group(queue: str) -> str:
