@@ -208,12 +208,13 @@ def test_a_pipe_from_grpc_keeps_what_aws_cannot_say(daemon, pipes, pipe_role, qu
 
     before, described = stored(), pipes.describe_pipe(Name=name)
     assert described["Source"] == pipes.list_pipes(NamePrefix=name)["Pipes"][0]["Source"] == flags.split()[1]
-    pipes.update_pipe(Name=name, RoleArn=pipe_role, Target=queues[1], SourceParameters=FILTERS)
-    assert pipes.describe_pipe(Name=name)["SourceParameters"].items() >= FILTERS.items()
+    filters = {"FilterCriteria": {"Filters": [{"Pattern": '{"eventSource":[{"exists":true}]}'}]}}
+    pipes.update_pipe(Name=name, RoleArn=pipe_role, Target=queues[1], SourceParameters=filters)
+    assert pipes.describe_pipe(Name=name)["SourceParameters"].items() >= filters.items()
     pipes.start_pipe(Name=name)
     eventually(lambda: "nothing listens" in pipes.describe_pipe(Name=name).get("StateReason", ""))
     pipes.stop_pipe(Name=name)
-    assert stored() == before | FILTERS
+    assert stored() == before | filters
     pipes.delete_pipe(Name=name)
 
 

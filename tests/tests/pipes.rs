@@ -5,6 +5,7 @@
 //! Never: a request to anything but the test's own servers.
 
 mod brokers;
+mod interruptions;
 mod kafka;
 mod kafka_source;
 mod kit;

@@ -134,7 +134,7 @@ func (PipeStartingPosition) EnumDescriptor() ([]byte, []int) {
 type PipeInvocationType int32
 
 const (
-	// `REQUEST_RESPONSE` for a function, and `FIRE_AND_FORGET` for a state machine.
+	// `REQUEST_RESPONSE` for a function. A state machine needs `FIRE_AND_FORGET`.
 	PipeInvocationType_PIPE_INVOCATION_TYPE_UNSPECIFIED PipeInvocationType = 0
 	// The pipe waits for the result, which can name failed records in `batchItemFailures`. Only for functions.
 	PipeInvocationType_PIPE_INVOCATION_TYPE_REQUEST_RESPONSE PipeInvocationType = 1
@@ -448,13 +448,13 @@ type Pipe struct {
 	Enrichment string `protobuf:"bytes,50,opt,name=enrichment,proto3" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3" json:"enrichment_input_template,omitempty"`
-	// What to add to the requests of the enrichment. Paths read the first record of a call.
+	// What to add to the requests of the enrichment. With a path, it gets no batches.
 	EnrichmentHttpParameters *HttpParameters `protobuf:"bytes,52,opt,name=enrichment_http_parameters,json=enrichmentHttpParameters,proto3" json:"enrichment_http_parameters,omitempty"`
 	// Any ARN that a rule's target can have, except a response or a bus in a linked region. Required.
 	Target string `protobuf:"bytes,60,opt,name=target,proto3" json:"target,omitempty"`
 	// What the target gets for each record, at most 8,192 characters. Empty means the record.
 	InputTemplate string `protobuf:"bytes,61,opt,name=input_template,json=inputTemplate,proto3" json:"input_template,omitempty"`
-	// What to add to the requests of an API destination or API Gateway target. Paths read the first record of a call.
+	// What to add to the requests of an API destination or API Gateway target. With a path, it gets no batches.
 	HttpParameters *HttpParameters `protobuf:"bytes,62,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
 	// Bus: the source of the events, or a path into the record. Empty means an outbox row's own, or else `Pipe NAME`.
 	EventSource string `protobuf:"bytes,63,opt,name=event_source,json=eventSource,proto3" json:"event_source,omitempty"`
@@ -905,7 +905,7 @@ type CreatePipeRequest struct {
 	Enrichment string `protobuf:"bytes,50,opt,name=enrichment,proto3" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3" json:"enrichment_input_template,omitempty"`
-	// What to add to the requests of the enrichment. Paths read the first record of a call.
+	// What to add to the requests of the enrichment. With a path, it gets no batches.
 	EnrichmentHttpParameters *HttpParameters `protobuf:"bytes,52,opt,name=enrichment_http_parameters,json=enrichmentHttpParameters,proto3" json:"enrichment_http_parameters,omitempty"`
 	// Any ARN that a rule's target can have, except a response or a bus in a linked region. Required.
 	Target string `protobuf:"bytes,60,opt,name=target,proto3" json:"target,omitempty"`
@@ -915,7 +915,7 @@ type CreatePipeRequest struct {
 	// `<aws.pipes.pipe-arn>`, `<aws.pipes.pipe-name>`, `<aws.pipes.source-arn>`, `<aws.pipes.enrichment-arn>`,
 	// `<aws.pipes.target-arn>`, `<aws.pipes.event.ingestion-time>`, `<aws.pipes.event>` and `<aws.pipes.event.json>`.
 	InputTemplate string `protobuf:"bytes,61,opt,name=input_template,json=inputTemplate,proto3" json:"input_template,omitempty"`
-	// What to add to the requests of an API destination or API Gateway target. Paths read the first record of a call.
+	// What to add to the requests of an API destination or API Gateway target. With a path, it gets no batches.
 	HttpParameters *HttpParameters `protobuf:"bytes,62,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
 	// Bus: the source of the events, or a path into the record. Empty means an outbox row's own, or else `Pipe NAME`.
 	EventSource string `protobuf:"bytes,63,opt,name=event_source,json=eventSource,proto3" json:"event_source,omitempty"`
@@ -1492,13 +1492,13 @@ type UpdatePipeRequest struct {
 	Enrichment *string `protobuf:"bytes,50,opt,name=enrichment,proto3,oneof" json:"enrichment,omitempty"`
 	// What the enrichment gets for each record, like `input_template`.
 	EnrichmentInputTemplate *string `protobuf:"bytes,51,opt,name=enrichment_input_template,json=enrichmentInputTemplate,proto3,oneof" json:"enrichment_input_template,omitempty"`
-	// What to add to the requests of the enrichment. Paths read the first record of a call.
+	// What to add to the requests of the enrichment. With a path, it gets no batches.
 	EnrichmentHttpParameters *HttpParameters `protobuf:"bytes,52,opt,name=enrichment_http_parameters,json=enrichmentHttpParameters,proto3" json:"enrichment_http_parameters,omitempty"`
 	// Any ARN that a rule's target can have, except a response or a bus in a linked region. Required.
 	Target *string `protobuf:"bytes,60,opt,name=target,proto3,oneof" json:"target,omitempty"`
 	// What the target gets for each record, at most 8,192 characters. Empty means the record.
 	InputTemplate *string `protobuf:"bytes,61,opt,name=input_template,json=inputTemplate,proto3,oneof" json:"input_template,omitempty"`
-	// What to add to the requests of an API destination or API Gateway target. Paths read the first record of a call.
+	// What to add to the requests of an API destination or API Gateway target. With a path, it gets no batches.
 	HttpParameters *HttpParameters `protobuf:"bytes,62,opt,name=http_parameters,json=httpParameters,proto3" json:"http_parameters,omitempty"`
 	// Bus: the source of the events, or a path into the record. Empty means an outbox row's own, or else `Pipe NAME`.
 	EventSource *string `protobuf:"bytes,63,opt,name=event_source,json=eventSource,proto3,oneof" json:"event_source,omitempty"`

@@ -112,6 +112,27 @@ pub enum SourceKind {
     },
 }
 
+impl SourceKind {
+    /// Returns the member that holds the payload of its records, and all their other members, separated by spaces.
+    #[must_use]
+    pub const fn record_fields(&self) -> (&'static str, &'static str) {
+        match self {
+            Self::Queue => (
+                "body",
+                "messageId receiptHandle attributes messageAttributes md5OfMessageAttributes md5OfBody eventSource \
+                 eventSourceARN awsRegion",
+            ),
+            Self::Kafka { .. } => (
+                "value",
+                "eventSource bootstrapServers eventSourceKey topic partition offset timestamp timestampType key headers",
+            ),
+            Self::Nats { .. } => ("data", "eventSource eventSourceARN stream subject sequence timestamp headers"),
+            Self::RabbitMq { .. } => ("data", "eventSource eventSourceArn eventSourceKey basicProperties redelivered"),
+            Self::Postgres { .. } => ("detail", "eventSource eventSourceARN id orderingKey source detailType time"),
+        }
+    }
+}
+
 /// An open source. The calls may overlap, except that there is one fetch at a time, and no release during a fetch. A
 /// call's future is dropped only together with the source. Each call ends by itself, at the latest after the timeout
 /// and, for a fetch, its wait.
@@ -126,6 +147,14 @@ pub trait Source: Send + Sync {
     /// Gives up open records, so that a later fetch returns them again. For a group, they are all its open records
     /// that will not be confirmed. A queue returns a message after its visibility timeout.
     fn release<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, SourceResult<()>>;
+
+    /// Tells why an open record has failed, before it is released. `wait` is the pause that its target asked for.
+    fn note_failure(&self, _: Handle, _why: &str, _wait: Duration) {}
+
+    /// Fails if someone has removed open records from the source, so that a pipe which has waited does not send them.
+    fn check_open(&self) -> PortFuture<'_, SourceResult<()>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Keeps the source from giving the open records to another reader. It decides itself when that needs a call.
     fn keep_open(&self) -> PortFuture<'_, SourceResult<()>> {

@@ -6,6 +6,7 @@ use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 
+use crate::pipes::Part;
 use crate::{Lane, View};
 
 /// The most sources of one queue that are named.
@@ -37,7 +38,8 @@ impl View {
             }
         }
         for lane in self.lanes_from(Uid(0)) {
-            if let Some(to) = &lane.target.dead_letter
+            let of_pipe = lane.target.local_arn().filter(|_| lane.pipe_part() == Some(Part::DeadLetters));
+            if let Some(to) = lane.target.dead_letter.as_ref().or(of_pipe)
                 && let Some(bus) = self.bus_by_uid(lane.bus)
             {
                 add(bus.account, to, &|| self.owner_arn(lane));

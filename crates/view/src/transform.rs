@@ -137,7 +137,8 @@ impl Transform {
 
 /// Whether a value of an HTTP parameter is a path into the event
 /// (<https://docs.aws.amazon.com/eventbridge/latest/userguide/eb-api-destinations.html>).
-fn is_path(value: &str) -> bool {
+#[must_use]
+pub fn is_path(value: &str) -> bool {
     value.starts_with("$.")
 }
 

@@ -6,10 +6,11 @@ use bascule_api::v1::{
 };
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, signing};
-use bascule_tests::command::run;
+use bascule_tests::command::{run, run_json};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::nodes::{Nodes, Plan};
 use bascule_tests::pipes::{bus_arn, pipe};
+use bascule_tests::principals::{allow, document, trust};
 use bascule_tests::receiver::{Receiver, SignatureCheck};
 use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use serde_json::{Value, json};
@@ -127,11 +128,43 @@ async fn an_enrichment_decides_what_a_bus_gets_and_the_history_names_the_pipe() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn groups_keep_their_keys_if_an_enrichment_answers_more_or_fewer_items() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let (client, receiver) = (Client::operator(&daemon).await?, Receiver::start(&daemon)?);
+    let (from, to) = (client.queue("in.fifo").await?, client.queue("out.fifo").await?);
+    let sent = ["a1", "b1", "a2", "b2"].map(|name| (name[..1].to_owned(), name.to_owned()));
+    client.send_all("in.fifo", &sent).await?;
+    // This path answers each call with one object.
+    let enrichment = client.destination("one", &receiver.url("/token"), signing()).await?;
+    let role = client.pipe_role("r").await?;
+    client.create_pipe(CreatePipeRequest { enrichment, batch_size: 10, ..pipe("p", (&from, &to), &role) }).await?;
+    client.pipe_until("p", |it| it.delivered == 4).await?;
+    let mut groups: Vec<_> =
+        client.drain_at_least("out.fifo", 2).await?.into_iter().map(|it| it.message_group_id).collect();
+    groups.sort();
+    groups.dedup();
+    assert_eq!(groups, ["a", "b"]);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_failing_message_holds_back_only_its_group_until_its_queue_moves_it() -> Outcome {
+    only_the_failing_message_moves(&allow("*", "*"), 1).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_role_that_cannot_change_visibility_also_loses_only_the_failing_message() -> Outcome {
+    only_the_failing_message_moves(&document(&[("Allow", "*", "*"), ("Deny", "sqs:ChangeMessageVisibility", "*")]), 4)
+        .await
+}
+
+async fn only_the_failing_message_moves(rights: &str, hidden_s: u32) -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     let (client, receiver) = (Client::operator(&daemon).await?, Receiver::start(&daemon)?);
     let redrive = RedrivePolicy { dead_letter_target_arn: client.queue("failed.fifo").await?, max_receive_count: 3 };
-    let (role, queue) = (client.pipe_role("r").await?, quick_queue(&client, "in.fifo", Some(redrive)).await?);
+    let role = client.role("r", &trust(r#"{"Service":"pipes.amazonaws.com"}"#), rights).await?;
+    let queue = quick_queue(&client, "in.fifo", Some(redrive)).await?;
+    run_json(&daemon, &["queue", "update", "in.fifo", "--visibility-timeout", &hidden_s.to_string()])?;
     let hook = client.destination("hook", &receiver.url("/status/*"), signing()).await?;
     let http_parameters =
         Some(HttpParameters { path_parameter_values: vec!["$.body.status".into()], ..Default::default() });

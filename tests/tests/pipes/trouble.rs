@@ -3,8 +3,9 @@
 use anyhow::Context as _;
 use bascule_api::iam::v1::{DeleteRolePolicyRequest, DeleteRoleRequest, PutRolePolicyRequest};
 use bascule_api::v1::{
-    CreateEncryptionKeyRequest, CreatePipeRequest, CreateQueueRequest, DeleteQueueRequest, DisableEncryptionKeyRequest,
-    EnableEncryptionKeyRequest, PipeHealth, RedrivePolicy, StopPipeRequest, UpdateEventBusRequest,
+    CreateEncryptionKeyRequest, CreatePipeRequest, CreateQueueRequest, DeleteQueueRequest, DescribeQueueStatusRequest,
+    DisableEncryptionKeyRequest, EnableEncryptionKeyRequest, PipeFilter, PipeFilterCriteria, PipeHealth, PipeState,
+    RedrivePolicy, StopPipeRequest, UpdateEventBusRequest, UpdatePipeRequest,
 };
 use bascule_tests::client::{Client, entry, reason};
 use bascule_tests::daemon::{Daemon, Options};
@@ -14,6 +15,7 @@ use bascule_tests::wait::{self, WAIT_TIMEOUT};
 use bascule_tests::{Outcome, skip, small_disk};
 
 use super::queues::{messages, quick_queue};
+use crate::providers::setup::cli;
 
 /// Waits until the pipe is blocked for a reason with these words.
 async fn blocked(client: &Client, words: &str) -> Outcome {
@@ -77,6 +79,52 @@ async fn a_revoked_role_a_disabled_key_and_a_missing_target_lose_nothing() -> Ou
     client.queue("out").await?;
     arrives(&client, "missing").await?;
     assert_eq!(client.drain("failed").await?, []);
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn filters_that_cannot_match_and_a_missing_log_group_leave_the_records_in_the_source() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    let (role, from, to) = (client.pipe_role("r").await?, client.queue("in").await?, client.queue("out").await?);
+    client.send_all("in", &messages(&[r#"{"state":"paid"}"#])).await?;
+    let filters = |pattern: &str| Some(PipeFilterCriteria { filters: vec![PipeFilter { pattern: pattern.into() }] });
+    let request = CreatePipeRequest {
+        filter_criteria: filters(r#"{"state":["paid"]}"#),
+        input_template: "<$.body.state>".into(),
+        ..pipe("p", (&from, "arn:aws:logs:us-east-1:000000000000:log-group:missing"), &role)
+    };
+    let warnings = format!("{:?}", client.create_pipe(request).await?.warnings);
+    assert!(warnings.contains("can never match") && warnings.contains("`missing` does not exist"), "{warnings}");
+    blocked(&client, "can never match").await?;
+
+    let (mut pipes, update) = (client.session().pipes(), UpdatePipeRequest { name: "p".into(), ..Default::default() });
+    let filter_criteria = filters(r#"{"body":{"state":["paid"]}}"#);
+    pipes.update_pipe(UpdatePipeRequest { filter_criteria, ..update.clone() }).await?;
+    blocked(&client, "log group `missing` does not exist").await?;
+    pipes.update_pipe(UpdatePipeRequest { target: Some(to), ..update }).await?;
+    arrives(&client, "paid").await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_dead_letter_queue_of_a_pipe_counts_as_one() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let client = Client::operator(&daemon).await?;
+    let (role, to) = (client.pipe_role("r").await?, client.queue("out").await?);
+    cli(&daemon, "connection create c --no-login")?;
+    let request = CreatePipeRequest {
+        connection_arn: "arn:aws:events:us-east-1:000000000000:connection/c".into(),
+        dead_letter_queue_arn: client.queue("failed").await?,
+        desired_state: PipeState::Stopped.into(),
+        ..pipe("p", ("postgres://localhost:1/shop", &to), &role)
+    };
+    client.create_pipe(request).await?;
+    client.send_all("failed", &messages(&["row"])).await?;
+    let request = DescribeQueueStatusRequest { queue_name: "failed".into() };
+    let status =
+        client.session().queues().describe_queue_status(request).await?.into_inner().status.unwrap_or_default();
+    assert!(status.dead_letter_source_arns.iter().any(|it| it.ends_with(":pipe/p")), "{status:?}");
     daemon.end()
 }
 

@@ -58,5 +58,5 @@ pub const REOPEN_LIMIT_MS: u64 = 5_000;
 pub const CHECK_INTERVAL_MS: u64 = 1_000;
 /// How often a busy pipe asks its source for the backlog.
 pub const BACKLOG_INTERVAL_MS: u64 = 10_000;
-/// How long a pipe that stops waits for its open calls and their confirmations.
+/// How long a pipe that stops waits for its confirmations, and for its open calls if its node stops or no longer leads.
 pub const STOP_LIMIT_MS: u64 = 5_000;

@@ -5,9 +5,9 @@
 //! Out: API calls, and messages as records.
 //! Never: reading a queue's rows directly.
 
+mod open_messages;
 mod record;
 
-use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,17 +18,21 @@ use parking_lot::Mutex;
 use bascule_api::reasons::Reason;
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
-    ChangeMessageVisibilityRequest, DeleteMessageRequest, DescribeQueueRequest, QueueMessage, ReceiveMessageRequest,
+    ChangeMessageVisibilityRequest, DeleteMessageRequest, DescribeQueueRequest, FailMessageRequest, QueueMessage,
+    ReceiveMessageRequest,
 };
+use bascule_authz::target_authz::{self, DeliveryPermission};
 use bascule_ingress::limits::RECEIVE_LIMIT_MESSAGES;
 use bascule_ingress::signed::{ApiRequest, RuleSession};
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
-use bascule_model::time::{BootMillis, Millis};
+use bascule_model::target::Route;
+use bascule_model::time::Millis;
 use bascule_targets::source::{Backlog, FETCH_LIMIT_BYTES, Fetch, Handle, Record, Source, SourceError, SourceResult};
 use bascule_view::Lane;
 
 use crate::pipe::Pipe;
+use crate::queue_source::open_messages::{FailedMessage, OpenMessages};
 
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
 /// A call takes ten messages, so a busy queue gets several at once.
@@ -45,40 +49,11 @@ pub(crate) struct QueueSource {
 
 #[derive(Default)]
 struct State {
-    open: HashMap<Handle, OpenMessage>,
-    /// The handles of the open messages, by their id.
-    handles: HashMap<String, Handle>,
-    last_handle: u64,
+    open: OpenMessages,
     /// Whether the last fetch suggests that more small messages wait.
     is_busy: bool,
     /// AWS's policies for pipes lack this right, so a pipe does without it.
     may_not_extend: bool,
-}
-
-struct OpenMessage {
-    id: String,
-    /// Empty in a standard queue.
-    fifo_group: String,
-    receipt: String,
-    hidden_since: BootMillis,
-}
-
-impl State {
-    fn close(&mut self, handles: &[Handle]) -> Vec<String> {
-        let closed: Vec<_> = handles.iter().filter_map(|handle| self.open.remove(handle)).collect();
-        closed.into_iter().inspect(|it| _ = self.handles.remove(&it.id)).map(|it| it.receipt).collect()
-    }
-
-    /// Returns the receipts of the messages that only wait behind the failed one of their group. Their receive must not
-    /// count, or the queue's redrive policy would move them although they were never sent.
-    fn close_failed(&mut self, handles: &[Handle]) -> Vec<String> {
-        let mut groups = HashSet::new();
-        let group_of = |handle| self.open.get(handle).map(|it| it.fifo_group.as_str()).filter(|it| !it.is_empty());
-        let (untried, failed): (Vec<Handle>, Vec<_>) =
-            handles.iter().partition(|handle| group_of(*handle).is_some_and(|group| !groups.insert(group)));
-        self.close(&failed);
-        self.close(&untried)
-    }
 }
 
 fn failure(what: &str, message: &str) -> SourceError {
@@ -103,19 +78,37 @@ impl QueueSource {
         Box::pin(self.pipe.ports.api.call_for_rule(&session, request)).await
     }
 
+    fn is_fifo(&self) -> bool {
+        self.queue.resource().ends_with(".fifo")
+    }
+
     /// A timeout of zero would let one fetch receive a message many times.
     fn visibility_seconds(&self) -> u32 {
         let view = self.pipe.context().view_store.current();
         view.queue_of(&self.queue).map_or(1, |queue| queue.settings.visibility_s.max(1))
     }
 
+    /// A role that cannot take back a receive gets only the first message of a group. Otherwise the redrive policy would
+    /// move those behind a failing one, although they were never sent.
+    fn messages_per_call(&self) -> usize {
+        let (view, now) = (self.pipe.context().view_store.current(), self.pipe.context().clock.wall());
+        if !self.is_fifo() || view.queue_of(&self.queue).is_none_or(|queue| queue.settings.redrive.is_none()) {
+            return CALL_MESSAGES;
+        }
+        let (role, asked) = (self.role.to_string(), ("sqs:ChangeMessageVisibility", &self.queue, Route::Local));
+        match target_authz::preview_permission(&view, &self.pipe.arn, Some(&role), asked, now) {
+            DeliveryPermission::Never(_) => 1,
+            DeliveryPermission::AllEvents | DeliveryPermission::PerEvent => CALL_MESSAGES,
+        }
+    }
+
     async fn receive(&self, fetch: &Fetch) -> SourceResult<Vec<Record>> {
-        let calls =
-            if self.state.lock().is_busy { (fetch.limit / CALL_MESSAGES).clamp(1, PARALLEL_LIMIT_CALLS) } else { 1 };
+        let per_call = self.messages_per_call();
+        let calls = if self.state.lock().is_busy { (fetch.limit / per_call).clamp(1, PARALLEL_LIMIT_CALLS) } else { 1 };
         let wait_seconds = if calls > 1 { 0 } else { fetch.wait.as_millis().div_ceil(1_000) as u32 };
         let request = ReceiveMessageRequest {
             queue_name: self.queue.to_string(),
-            max_messages: fetch.limit.min(CALL_MESSAGES) as u32,
+            max_messages: fetch.limit.min(per_call) as u32,
             visibility_timeout: Some(self.visibility_seconds()),
             wait_seconds,
             ..ReceiveMessageRequest::default()
@@ -130,26 +123,20 @@ impl QueueSource {
         }
         match refusal.filter(|_| messages.is_empty()) {
             Some(refusal) => Err(failure("receive from", &refusal.message)),
-            None => Ok(self.opened(messages, calls)),
+            None => Ok(self.opened(messages, (calls, per_call))),
         }
     }
 
-    fn opened(&self, messages: Vec<QueueMessage>, calls: usize) -> Vec<Record> {
-        let (mut state, hidden_since) = (self.state.lock(), self.pipe.now());
-        let is_fifo = self.queue.resource().ends_with(".fifo");
+    fn opened(&self, messages: Vec<QueueMessage>, (calls, per_call): (usize, usize)) -> Vec<Record> {
+        let (mut state, now) = (self.state.lock(), self.pipe.now());
         let bytes: usize = messages.iter().map(|it| it.body.len()).sum();
         state.is_busy =
-            messages.len() * 2 > calls * CALL_MESSAGES && bytes / calls < FETCH_LIMIT_BYTES / PARALLEL_LIMIT_CALLS;
+            messages.len() * 2 > calls * per_call && bytes / calls < FETCH_LIMIT_BYTES / PARALLEL_LIMIT_CALLS;
         let each = messages.into_iter().filter_map(|mut message| {
-            let (id, receipt) = (message.message_id.clone(), std::mem::take(&mut message.receipt_handle));
-            // Its visibility timeout has ended while it was open. It needs only the new receipt.
-            let known = state.handles.get(&id).copied();
-            state.last_handle += 1;
-            let handle = known.unwrap_or(Handle(state.last_handle));
-            state.handles.insert(id.clone(), handle);
-            let fifo_group = if is_fifo { message.message_group_id.clone() } else { String::new() };
-            state.open.insert(handle, OpenMessage { id, fifo_group, receipt, hidden_since });
-            known.is_none().then(|| record::of(message, handle, &self.queue))
+            let receipt = std::mem::take(&mut message.receipt_handle);
+            let fifo_group = if self.is_fifo() { message.message_group_id.as_str() } else { "" };
+            let handle = state.open.add(&message.message_id, fifo_group, receipt, now)?;
+            Some(record::of(message, handle, &self.queue))
         });
         each.collect()
     }
@@ -158,29 +145,63 @@ impl QueueSource {
         let request =
             DeleteMessageRequest { queue_name: self.queue.to_string(), receipt_handles, ..Default::default() };
         let answer = self.call(request, Duration::ZERO).await.map_err(|it| failure("delete from", &it.message))?;
-        // A stale receipt is no error: the message comes again, or another consumer has it.
-        let mut failed =
-            answer.results.iter().filter(|it| !["", Reason::ReceiptHandleStale.name()].contains(&&*it.error_code));
-        failed.next().map_or(Ok(()), |it| Err(failure("delete from", &it.error_message)))
+        for result in answer.results.iter().filter(|it| !it.error_code.is_empty()) {
+            if result.error_code != Reason::ReceiptHandleStale.name() {
+                return Err(failure("delete from", &result.error_message));
+            }
+            // The message comes again, or another consumer has it. In a FIFO queue, the open ones would overtake it.
+            if self.is_fifo() {
+                let why = "the visibility timeout of a delivered message has ended. The pipe reads the queue again, and \
+                           skips what it has delivered. If this happens often, raise that timeout";
+                return Err(failure("delete from", why));
+            }
+        }
+        Ok(())
+    }
+
+    /// Makes a call that needs `sqs:ChangeMessageVisibility`, if the role has that right. Returns its refusal.
+    async fn call_if_allowed<Q: ApiRequest>(&self, request: Q) -> Option<Refusal> {
+        if self.state.lock().may_not_extend {
+            return None;
+        }
+        let refusal = self.call(request, Duration::ZERO).await.err()?;
+        self.state.lock().may_not_extend |= refusal.reason == Reason::AccessDenied;
+        Some(refusal)
+    }
+
+    async fn hide(&self, receipt_handle: String, visibility_timeout: u32) -> Option<Refusal> {
+        let (queue_name, unread) = (self.queue.to_string(), visibility_timeout == 0);
+        let request = ChangeMessageVisibilityRequest {
+            queue_name,
+            receipt_handle,
+            visibility_timeout,
+            unread,
+            ..Default::default()
+        };
+        self.call_if_allowed(request).await
     }
 
     /// A failure here only changes when a message comes again.
     async fn change_visibility(&self, receipts: Vec<String>, visibility_timeout: u32) {
-        let change = |receipt_handle| async move {
-            let (queue_name, unread) = (self.queue.to_string(), visibility_timeout == 0);
-            let request = ChangeMessageVisibilityRequest {
-                queue_name,
-                receipt_handle,
-                visibility_timeout,
-                unread,
+        let change = |receipt| async move { drop(self.hide(receipt, visibility_timeout).await) };
+        futures_util::stream::iter(receipts).for_each_concurrent(PARALLEL_LIMIT_CALLS, change).await;
+    }
+
+    /// Leaves the error with each message, where the queue's status, its dead letters and the history show it.
+    async fn report(&self, failed: Vec<FailedMessage>) {
+        let visibility_seconds = self.visibility_seconds();
+        let report = |FailedMessage { receipt, why, wait }: FailedMessage| async move {
+            let request = FailMessageRequest {
+                queue_name: self.queue.to_string(),
+                receipt_handle: receipt,
+                error: format!("pipe `{}`: {why}", self.pipe.stored.name),
+                // An earlier retry would use up the message's receives sooner than the queue's owner expects.
+                retry_delay_seconds: u32::try_from(wait.as_secs()).ok().filter(|asked| *asked > visibility_seconds),
                 ..Default::default()
             };
-            let may_try = !self.state.lock().may_not_extend;
-            if may_try && self.call(request, Duration::ZERO).await.is_err_and(|it| it.reason == Reason::AccessDenied) {
-                self.state.lock().may_not_extend = true;
-            }
+            drop(self.call_if_allowed(request).await);
         };
-        futures_util::stream::iter(receipts).for_each_concurrent(PARALLEL_LIMIT_CALLS, change).await;
+        futures_util::stream::iter(failed).for_each_concurrent(PARALLEL_LIMIT_CALLS, report).await;
     }
 }
 
@@ -190,32 +211,48 @@ impl Source for QueueSource {
     }
 
     fn confirm<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, SourceResult<()>> {
-        let receipts = self.state.lock().close(handles);
+        let receipts = self.state.lock().open.begin_deletion(handles);
         Box::pin(async move {
             for some in receipts.chunks(CALL_MESSAGES * PARALLEL_LIMIT_CALLS) {
                 let calls = some.chunks(CALL_MESSAGES).map(|receipts| self.delete(receipts.to_vec()));
                 join_all(calls).await.into_iter().collect::<SourceResult<()>>()?;
             }
+            self.state.lock().open.close(handles);
             Ok(())
         })
     }
 
     fn release<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, SourceResult<()>> {
-        let untried = self.state.lock().close_failed(handles);
+        let (failed, untried) = self.state.lock().open.close_failed(handles);
         Box::pin(async move {
             self.change_visibility(untried, 0).await;
+            self.report(failed).await;
+            Ok(())
+        })
+    }
+
+    fn note_failure(&self, handle: Handle, why: &str, wait: Duration) {
+        self.state.lock().open.note_failure(handle, why, wait);
+    }
+
+    /// A purge and the end of the retention period both remove the oldest message.
+    fn check_open(&self) -> PortFuture<'_, SourceResult<()>> {
+        let oldest = self.state.lock().open.oldest();
+        Box::pin(async move {
+            let Some((handle, receipt)) = oldest else { return Ok(()) };
+            let refusal = self.hide(receipt, self.visibility_seconds()).await;
+            let is_gone = refusal.is_some_and(|it| it.metadata.contains_key("deleted"));
+            if is_gone && self.state.lock().open.oldest().is_some_and(|(still, _)| still == handle) {
+                let why = "messages were purged or have expired while the pipe waited, so it reads the queue again";
+                return Err(SourceError(why.to_owned()));
+            }
             Ok(())
         })
     }
 
     fn keep_open(&self) -> PortFuture<'_, SourceResult<()>> {
-        let (seconds, now, mut state) = (self.visibility_seconds(), self.pipe.now(), self.state.lock());
-        let ending = state.open.values_mut().filter(|it| now.since(it.hidden_since) >= u64::from(seconds) * 1_000 / 3);
-        let renewed = ending.map(|message| {
-            message.hidden_since = now;
-            message.receipt.clone()
-        });
-        let receipts = renewed.collect();
+        let seconds = self.visibility_seconds();
+        let receipts = self.state.lock().open.renew(u64::from(seconds) * 1_000 / 3, self.pipe.now());
         Box::pin(async move {
             self.change_visibility(receipts, seconds).await;
             Ok(())
@@ -223,7 +260,7 @@ impl Source for QueueSource {
     }
 
     fn give_back<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, ()> {
-        let receipts = self.state.lock().close(handles);
+        let receipts = self.state.lock().open.close(handles);
         Box::pin(self.change_visibility(receipts, 0))
     }
 

@@ -58,6 +58,9 @@ async fn run_once(pipe: &Arc<Pipe>, memory: &mut Memory, stop: &mut watch::Recei
         memory.reporter.wait_for_node(pipe.context().propose.is_paused());
         return Ok(());
     }
+    if let Some(why) = &pipe.settings.filters.problem {
+        return Err(SourceError(why.clone()));
+    }
     let Some(permits) = pipe.permits() else { return Ok(()) };
     let permits = Arc::new(permits.map_err(SourceError)?);
     let source = tokio::select! {

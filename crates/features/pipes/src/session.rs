@@ -1,7 +1,7 @@
 //! Moves records for as long as one connection to the source lasts. It starts what the window asks for.
 //!
-//! A session never ends while a job runs, except at the deadline of a stop. Otherwise the next one could send a record
-//! while its predecessor is still on its way.
+//! A session never ends while a job runs, unless its node stops or no longer leads. Otherwise the next one could send a
+//! record while its predecessor is still on its way.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,15 +23,20 @@ use crate::limits::{
     UNCONFIRMED_LIMIT_RECORDS,
 };
 use crate::pipe::{Permits, Pipe};
-use crate::retries::backoff_ms;
+use crate::retries::{Failure, backoff_ms};
 use crate::runner::Memory;
 use crate::settings::is_bus;
-use crate::window::{Done, Finished, Job, Open, Verdict, Window};
+use crate::window::{Done, Finished, Job, Open, Outcome, Verdict, Window};
 
 /// The pause after a change has interrupted a call, and between two looks at a lease that has lapsed.
 const SHORT_PAUSE_MS: u64 = 50;
 /// A confirmation that takes longer is named in the status.
 const SLOW_CONFIRMATION_MS: u64 = 5_000;
+/// How long after its start a fetch is awaited at a stop. What a dropped fetch has received stays hidden in its queue.
+/// An older one is a long poll that has found nothing.
+const LAST_FETCH_MS: u64 = 300;
+/// How much longer than its quota demands a pipe pauses, so that the account's other producers come first.
+const QUOTA_YIELD_MS: u64 = 500;
 /// The longest time between two questions to a source that does not tell its backlog. Each failure ends a session.
 const BACKLOG_RETRY_LIMIT_MS: u64 = 600_000;
 
@@ -48,6 +53,7 @@ enum Event {
     Released(usize, SourceResult<()>),
     Confirmed(SourceResult<()>),
     KeptOpen(SourceResult<()>),
+    CheckedOpen(SourceResult<()>),
     Counted(SourceResult<Backlog>),
     LoginRead(SourceResult<LoginVersion>),
     JobEnded(Job, Ended),
@@ -55,7 +61,7 @@ enum Event {
 
 /// Why a session starts no more jobs.
 enum Ending {
-    /// It confirms what is done, until this time.
+    /// It confirms what is done, until this time. An open call moves that time.
     Orderly(BootMillis),
     /// It does not use the source again.
     Failed(SourceError),
@@ -70,8 +76,8 @@ struct Session<'a> {
     scratch: Scratch,
     tasks: FuturesUnordered<PortFuture<'static, Event>>,
     ending: Option<Ending>,
-    /// Whether a fetch or a release runs.
-    is_reading: bool,
+    /// When the running fetch or release began.
+    reading_since: Option<BootMillis>,
     has_fetched: bool,
     confirming: Vec<Finished>,
     confirming_since: BootMillis,
@@ -84,6 +90,17 @@ struct Session<'a> {
     may_have_backlog: bool,
     paused_until: BootMillis,
     pauses: u32,
+    open_check: OpenCheck,
+    /// Why the account's quota last paused the pipe, and until when.
+    quota_pause: Option<(String, BootMillis)>,
+}
+
+/// Whether the source is known to still have the open records. It is asked after each pause of a blocked pipe.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OpenCheck {
+    Done,
+    Due,
+    Running,
 }
 
 const fn after(now: BootMillis, ms: u64) -> BootMillis {
@@ -112,7 +129,7 @@ pub(crate) async fn run(
         scratch: Scratch::default(),
         tasks: FuturesUnordered::new(),
         ending: None,
-        is_reading: false,
+        reading_since: None,
         has_fetched: false,
         confirming: Vec::new(),
         confirming_since: now,
@@ -122,6 +139,8 @@ pub(crate) async fn run(
         may_have_backlog: true,
         paused_until: now,
         pauses: 0,
+        open_check: OpenCheck::Done,
+        quota_pause: None,
     };
     while let Some(wake_ms) = session.advance(pipe.now()) {
         tokio::select! {
@@ -145,13 +164,9 @@ impl Session<'_> {
             self.memory.reporter.set_delay(delay);
             self.memory.reporter.publish(&self.memory.retries, self.window.oldest());
         }
-        let is_working = self.window.has_jobs();
         match self.ending {
-            Some(Ending::Failed(_)) => return is_working.then_some(CHECK_INTERVAL_MS),
-            Some(Ending::Orderly(deadline)) => {
-                self.confirm(now);
-                return ((is_working || !self.confirming.is_empty()) && now < deadline).then(|| deadline.since(now));
-            }
+            Some(Ending::Failed(_)) => return self.window.has_jobs().then_some(CHECK_INTERVAL_MS),
+            Some(Ending::Orderly(deadline)) => return self.finish(deadline, now),
             None => {}
         }
         self.confirm(now);
@@ -168,16 +183,41 @@ impl Session<'_> {
             return Some(due.min(self.paused_until).since(now));
         }
         self.memory.reporter.node_is_ready();
+        if self.open_check == OpenCheck::Due {
+            self.open_check = OpenCheck::Running;
+            self.start(|source| async move { Event::CheckedOpen(source.check_open().await) });
+        }
+        if self.open_check == OpenCheck::Running {
+            return Some(due.since(now));
+        }
         self.start_jobs(now);
-        self.read(now);
+        self.release(now);
+        self.fetch(now);
         Some(due.min(self.window.next_job_due().unwrap_or(due)).since(now))
+    }
+
+    /// Does what is left before an orderly end. Returns like [`Self::advance`].
+    fn finish(&mut self, mut deadline: BootMillis, now: BootMillis) -> Option<u64> {
+        let is_working = self.window.has_jobs();
+        // A call ends by its timeout. If it were abandoned, its records would be sent twice, or stay hidden in a queue.
+        if is_working && (self.pipe.may_finish)() {
+            deadline = after(now, STOP_LIMIT_MS);
+            self.ending = Some(Ending::Orderly(deadline));
+        }
+        self.confirm(now);
+        self.keep_open(now);
+        self.release(now);
+        let is_reading = self.reading_since.is_some_and(|since| now.since(since) < LAST_FETCH_MS);
+        let is_busy = is_working || is_reading || !self.confirming.is_empty();
+        (is_busy && now < deadline).then_some(SHORT_PAUSE_MS)
     }
 
     /// Says why some records wait in a source that has not failed.
     fn delay(&self, now: BootMillis) -> Option<String> {
         let is_slow = !self.confirming.is_empty() && now.since(self.confirming_since) >= SLOW_CONFIRMATION_MS;
         let slow = || "the source is slow to remove delivered records. Look for a lock or an overload there".to_owned();
-        self.open.source.delay().or_else(|| is_slow.then(slow))
+        let quota = self.quota_pause.as_ref().filter(|(_, until)| now.since(*until) < 2 * CHECK_INTERVAL_MS);
+        self.open.source.delay().or_else(|| is_slow.then(slow)).or_else(|| quota.map(|(why, _)| why.clone()))
     }
 
     fn renew_permits(&mut self, now: BootMillis) {
@@ -209,7 +249,12 @@ impl Session<'_> {
     }
 
     fn start_jobs(&mut self, now: BootMillis) {
-        while let Some(job) = self.window.next_job(&self.memory.retries, now) {
+        self.window.set_job_records(self.pipe.job_records(&self.permits));
+        while self.window.next_job_due().is_some_and(|due| due <= now)
+            && self.take_quota(0, now)
+            && let Some(job) = self.window.next_job(&self.memory.retries, now)
+        {
+            self.take_quota(job.records.iter().filter(|it| it.verdict == Verdict::Send).count(), now);
             let (pipe, permits) = (Arc::clone(self.pipe), Arc::clone(&self.permits));
             self.start(|_| async move {
                 let ended = job::run(&pipe, &permits, &job).await;
@@ -218,19 +263,33 @@ impl Session<'_> {
         }
     }
 
-    /// Starts the next release or fetch.
-    fn read(&mut self, now: BootMillis) {
-        if self.is_reading {
+    /// Counts records against the account's quota. If that is used up, pauses the pipe and returns `false`.
+    fn take_quota(&mut self, records: usize, now: BootMillis) -> bool {
+        // A blocked pipe only repeats what was counted before.
+        if self.pauses > 0 {
+            return true;
+        }
+        let Err((why, wait)) = self.pipe.take_quota(&self.permits, records) else { return true };
+        self.paused_until = self.paused_until.max(after(now, wait.as_millis() as u64 + QUOTA_YIELD_MS));
+        self.quota_pause = Some((why, self.paused_until));
+        false
+    }
+
+    fn release(&mut self, now: BootMillis) {
+        let handles = if self.reading_since.is_none() { self.window.take_releases() } else { Vec::new() };
+        if !handles.is_empty() {
+            self.reading_since = Some(now);
+            self.start(|source| async move { Event::Released(handles.len(), source.release(&handles).await) });
+        }
+    }
+
+    fn fetch(&mut self, now: BootMillis) {
+        // A blocked pipe retries what it has. Each further receive would count towards a queue's redrive policy.
+        if self.reading_since.is_some() || (self.pauses > 0 && !self.window.is_empty()) {
             return;
         }
-        let handles = self.window.take_releases();
-        if !handles.is_empty() {
-            self.is_reading = true;
-            self.start(|source| async move { Event::Released(handles.len(), source.release(&handles).await) });
-        } else if self.pauses > 0 && !self.window.is_empty() {
-            // A blocked pipe retries what it has. Each further receive would count towards a queue's redrive policy.
-        } else if let Some(mut fetch) = self.window.next_fetch(&self.memory.retries, now) {
-            self.is_reading = true;
+        if let Some(mut fetch) = self.window.next_fetch(&self.memory.retries, now) {
+            self.reading_since = Some(now);
             // The first shows at once whether the source can be read.
             fetch.wait = if self.has_fetched { fetch.wait } else { Duration::ZERO };
             self.start(|source| async move { Event::Fetched(source.fetch(&fetch).await) });
@@ -249,11 +308,15 @@ impl Session<'_> {
         }
     }
 
-    fn maintain(&mut self, now: BootMillis) {
-        let is_due = |due: &mut Option<BootMillis>| due.take_if(|due| *due <= now).is_some();
-        if !self.window.is_empty() && is_due(&mut self.keep_open_due) {
+    fn keep_open(&mut self, now: BootMillis) {
+        if !self.window.is_empty() && self.keep_open_due.take_if(|due| *due <= now).is_some() {
             self.start(|source| async move { Event::KeptOpen(source.keep_open().await) });
         }
+    }
+
+    fn maintain(&mut self, now: BootMillis) {
+        let is_due = |due: &mut Option<BootMillis>| due.take_if(|due| *due <= now).is_some();
+        self.keep_open(now);
         if self.has_fetched && self.may_have_backlog && is_due(&mut self.count_due) {
             self.may_have_backlog = !self.window.is_empty();
             self.start(|source| async move { Event::Counted(source.backlog().await) });
@@ -272,13 +335,18 @@ impl Session<'_> {
         let handled = match event {
             Event::Fetched(fetched) => fetched.map(|records| self.add(records, now)),
             Event::Released(count, released) => released.map(|()| {
-                self.is_reading = false;
+                self.reading_since = None;
                 self.window.closed(count);
             }),
             Event::Confirmed(confirmed) => confirmed.map(|()| self.confirmed()),
             Event::KeptOpen(kept) => {
                 kept.map(|()| self.keep_open_due = Some(after(now, KEEP_OPEN_INTERVAL.as_millis() as u64)))
             }
+            Event::CheckedOpen(checked) => checked.map(|()| {
+                if self.open_check == OpenCheck::Running {
+                    self.open_check = OpenCheck::Done;
+                }
+            }),
             Event::Counted(counted) => {
                 counted.map(|backlog| self.counted(backlog, now)).inspect_err(|_| self.memory.backlog_failures += 1)
             }
@@ -292,6 +360,12 @@ impl Session<'_> {
                 let Memory { retries, reporter, unconfirmed, .. } = self.memory;
                 if is_bus(&self.pipe.settings.target.arn) {
                     unconfirmed.extend(job.keep_done(&outcomes));
+                }
+                for (open, outcome) in job.records.iter().zip(&outcomes) {
+                    if let Outcome::Failed(Failure { why, wait_ms, .. }) = outcome {
+                        let wait = Duration::from_millis(ASKED_PAUSE_LIMIT_MS.min(*wait_ms));
+                        self.open.source.note_failure(open.record.handle, why, wait);
+                    }
                 }
                 for (at, why) in dead_letters {
                     reporter.add_dead_letter(&job.records[at].record, job.failures + 1, why);
@@ -308,7 +382,7 @@ impl Session<'_> {
         if !self.has_fetched {
             self.memory.reporter.unblock();
         }
-        (self.is_reading, self.has_fetched) = (false, true);
+        (self.reading_since, self.has_fetched) = (None, true);
         if !records.is_empty() && !self.may_have_backlog {
             self.may_have_backlog = true;
             // The last count was zero, so a burst would be hidden until the next.
@@ -326,7 +400,9 @@ impl Session<'_> {
         if record.identity.as_ref().is_some_and(|identity| self.memory.unconfirmed.contains(identity)) {
             return Verdict::Confirm(Done::Earlier);
         }
-        let (Some(filters), mut found) = (&self.pipe.settings.filters, Vec::new()) else { return Verdict::Send };
+        let (Some(filters), mut found) = (&self.pipe.settings.filters.matcher, Vec::new()) else {
+            return Verdict::Send;
+        };
         match filters.find(Item::of_record(0, record).readable(), &mut self.scratch, &mut found) {
             Ok(()) if found.is_empty() => Verdict::Confirm(Done::Filtered),
             Ok(()) => Verdict::Send,
@@ -372,6 +448,7 @@ impl Session<'_> {
             self.pauses += u32::from(self.pauses == 0 || now >= self.paused_until);
             pause_ms = backoff_ms(self.pauses, REOPEN_LIMIT_MS).max(wait_ms.min(ASKED_PAUSE_LIMIT_MS));
             self.memory.reporter.block(why);
+            self.open_check = OpenCheck::Due;
         }
         self.paused_until = self.paused_until.max(after(now, pause_ms));
     }

@@ -4,28 +4,27 @@
 //! Out: typed settings, or the reason why they are refused.
 //! Never: I/O.
 
+mod filters;
 pub(crate) mod source;
 pub(crate) mod targets;
 #[cfg(test)]
 mod tests;
 
-use std::sync::Arc;
-
 use bascule_api::status::Refusal;
-use bascule_api::v1::{CreatePipeRequest as Request, PipeInvocationType, PipeState};
-use bascule_handlers::request_fields;
+use bascule_api::v1::{CreatePipeRequest as Request, HttpParameters, PipeInvocationType, PipeState};
 use bascule_ingress::errors;
 use bascule_model::arn::Arn;
 use bascule_model::event::Entry;
 use bascule_model::fault::Fault;
 use bascule_model::name::AccountId;
-use bascule_pattern::matcher::Matcher;
 use bascule_targets::source::SourceKind;
+use bascule_view::transform;
 
 use crate::limits::{
-    BATCH_LIMIT_RECORDS, BATCH_WINDOW_LIMIT_SECONDS, BUS_BATCH_RECORDS, CONCURRENCY_LIMIT_CALLS, FILTERS_LIMIT_COUNT,
-    RESOURCES_LIMIT_COUNT, RETRIES_LIMIT_COUNT, TIMEOUT_LIMIT_SECONDS,
+    BATCH_LIMIT_RECORDS, BATCH_WINDOW_LIMIT_SECONDS, BUS_BATCH_RECORDS, CONCURRENCY_LIMIT_CALLS, RESOURCES_LIMIT_COUNT,
+    RETRIES_LIMIT_COUNT, TIMEOUT_LIMIT_SECONDS,
 };
+use crate::settings::filters::Filters;
 use crate::settings::source::SourceSettings;
 use crate::template::{Parameter, Template};
 use crate::window::Pacing;
@@ -39,8 +38,7 @@ const DEFAULT_RETRIES_COUNT: u32 = 185;
 /// The settings of a pipe.
 pub(crate) struct Settings {
     pub(crate) source: SourceSettings,
-    /// `None` if all records go on.
-    pub(crate) filters: Option<Matcher>,
+    pub(crate) filters: Filters,
     pub(crate) enrichment: Option<Stage>,
     pub(crate) target: Stage,
     /// Whether the target's answer can name failed records.
@@ -81,14 +79,25 @@ fn is_webhook(arn: &Arn) -> bool {
     arn.resource_of("events", "api-destination").is_some() || arn.service() == "execute-api"
 }
 
+/// Whether a target keeps the order of records by their key.
+fn uses_keys(arn: &Arn) -> bool {
+    is_bus(arn) || arn.resource().ends_with(".fifo") || matches!(arn.service(), "kinesis" | "bascule")
+}
+
 impl Stage {
     fn of(
         (field, arn): (&str, &str),
         (template_field, template): (&str, &str),
-        batch_size: u32,
+        (http, batch_size): (Option<&HttpParameters>, u32),
     ) -> Result<Self, Fault> {
         let arn = Arn::parse(field, arn)?;
-        let takes_array = matches!(arn.service(), "lambda" | "states") || (is_webhook(&arn) && batch_size > 1);
+        // A path gives each record a request of its own, which may address another resource.
+        let has_paths = http.is_some_and(|it| {
+            let named = it.header_parameters.values().chain(it.query_string_parameters.values());
+            it.path_parameter_values.iter().chain(named).any(|value| transform::is_path(value))
+        });
+        let takes_array =
+            matches!(arn.service(), "lambda" | "states") || (is_webhook(&arn) && batch_size > 1 && !has_paths);
         Ok(Self { arn, template: Template::parse(template_field, template)?, takes_array })
     }
 }
@@ -96,18 +105,24 @@ impl Stage {
 impl Settings {
     /// Reads the settings of a pipe of `account`. What depends on the cluster's state is checked in [`targets`].
     pub(crate) fn of(request: &Request, account: AccountId) -> Result<Self, Refusal> {
-        let filters = filters(request)?;
-        Self::with_filters(request, account, filters).map_err(errors::fault)
+        let source = SourceSettings::of(request, account).map_err(errors::fault)?;
+        let filters = Filters::of(request, &source.kind)?;
+        Self::with_filters(request, source, filters).map_err(errors::fault)
     }
 
-    fn with_filters(request: &Request, account: AccountId, filters: Option<Matcher>) -> Result<Self, Fault> {
-        let source = SourceSettings::of(request, account)?;
+    fn with_filters(request: &Request, source: SourceSettings, filters: Filters) -> Result<Self, Fault> {
         let is_queue = source.kind == SourceKind::Queue;
         check_ranges(request)?;
-        let target =
-            Stage::of(("Target", &request.target), ("InputTemplate", &request.input_template), request.batch_size)?;
+        let batching = (request.http_parameters.as_ref(), request.batch_size);
+        let target = Stage::of(("Target", &request.target), ("InputTemplate", &request.input_template), batching)?;
         let enrichment = enrichment(request)?;
         check_owners(request, &target.arn, is_queue)?;
+        // AWS waits by default, so without a choice a failed execution would lose its records unexpectedly.
+        if target.arn.service() == "states" && request.invocation_type() == PipeInvocationType::Unspecified {
+            let reason = "a pipe cannot wait for a state machine, and removes the records once the execution has \
+                          started. To accept that, set it to FIRE_AND_FORGET";
+            return Err(Fault::invalid("InvocationType", reason, ""));
+        }
         let is_function = target.arn.service() == "lambda";
         let reads_answer = match is_function {
             true => request.invocation_type() != PipeInvocationType::FireAndForget,
@@ -122,18 +137,26 @@ impl Settings {
             _ => 1,
         };
         let key = Parameter::parse("MessageGroupId", &request.message_group_id)?;
+        let key = key.or(Parameter::parse("PartitionKey", &request.partition_key)?);
+        // An enrichment may drop or sort records, so its answer does not say which key an item had. A partition of Kafka
+        // mixes its keys, so there this would leave no batches.
+        let has_one_key = enrichment.is_some()
+            && key.is_none()
+            && uses_keys(&target.arn)
+            && !matches!(source.kind, SourceKind::Kafka { .. });
         Ok(Self {
             filters,
             reads_answer,
             wraps_records: request.wrap_records,
             event: EventSettings::of(request)?,
-            key: key.or(Parameter::parse("PartitionKey", &request.partition_key)?),
+            key,
             deduplication_id: Parameter::parse("MessageDeduplicationId", &request.message_deduplication_id)?,
             pacing: Pacing {
                 job_records,
                 batch_window_ms: u64::from(request.batching_window_seconds) * 1_000,
                 concurrency: or(request.max_concurrency, DEFAULT_CONCURRENCY_CALLS),
                 is_queue,
+                has_one_key,
             },
             retries: (!request.dead_letter_queue_arn.is_empty())
                 .then(|| request.maximum_retry_attempts.unwrap_or(DEFAULT_RETRIES_COUNT)),
@@ -171,27 +194,13 @@ impl EventSettings {
     }
 }
 
-fn filters(request: &Request) -> Result<Option<Matcher>, Refusal> {
-    let given = request.filter_criteria.as_ref().map_or(&[][..], |it| &it.filters);
-    if given.len() > FILTERS_LIMIT_COUNT {
-        let reason = format!("there can be at most {FILTERS_LIMIT_COUNT} filters");
-        return Err(errors::field("FilterCriteria", reason, &given.len().to_string()));
-    }
-    let mut patterns = Vec::new();
-    for (number, filter) in (0..).zip(given) {
-        let pattern = request_fields::optional_pattern(&filter.pattern)?;
-        let empty = || errors::field("FilterCriteria", "a filter needs a pattern; remove the empty one", "");
-        patterns.push((number, Arc::new(pattern.ok_or_else(empty)?)));
-    }
-    Ok((!patterns.is_empty()).then(|| Matcher::build(patterns)))
-}
-
 fn enrichment(request: &Request) -> Result<Option<Stage>, Fault> {
     if request.enrichment.is_empty() {
         return Ok(None);
     }
     let template = ("EnrichmentInputTemplate", request.enrichment_input_template.as_str());
-    let stage = Stage::of(("Enrichment", &request.enrichment), template, request.batch_size)?;
+    let batching = (request.enrichment_http_parameters.as_ref(), request.batch_size);
+    let stage = Stage::of(("Enrichment", &request.enrichment), template, batching)?;
     if stage.arn.service() == "lambda" || stage.arn.resource_of("events", "api-destination").is_some() {
         return Ok(Some(stage));
     }
@@ -224,7 +233,7 @@ fn check_ranges(request: &Request) -> Result<(), Fault> {
 fn check_owners(request: &Request, target: &Arn, is_queue: bool) -> Result<(), Fault> {
     let (service, has_enrichment) = (target.service(), !request.enrichment.is_empty());
     let is_fifo = matches!(service, "sqs" | "sns") && target.resource().ends_with(".fifo");
-    let has_http = |http: &Option<_>| http.as_ref().is_some_and(|it| *it != bascule_api::v1::HttpParameters::default());
+    let has_http = |http: &Option<_>| http.as_ref().is_some_and(|it| *it != HttpParameters::default());
     let has_resources = request.event_resources.as_ref().is_some_and(|it| !it.arns.is_empty());
     let (waits, bus) = (request.invocation_type() == PipeInvocationType::RequestResponse, "a bus as target");
     let has_letters = !request.dead_letter_queue_arn.is_empty();

@@ -60,7 +60,9 @@ pub(crate) async fn ask(nodes: &dyn NodeQueries, pipe: &Resource) -> Status {
     let newest = found.into_iter().max_by_key(|it| it.running_since.map(|time| (time.seconds, time.nanos)));
     newest.unwrap_or_else(|| {
         let (health, problem) = match silent.is_empty() {
-            true => (PipeHealth::Starting, "no node runs it yet".to_owned()),
+            true => {
+                (PipeHealth::Starting, "no node runs it yet, or calls from before its last change are open".to_owned())
+            }
             false => (PipeHealth::Unspecified, format!("{} did not answer, and no other runs it", name_nodes(silent))),
         };
         let problem = format!("{problem}. If this lasts, run `bascule cluster status`");

@@ -44,6 +44,8 @@ pub(crate) struct Pacing {
     pub(crate) concurrency: usize,
     /// Whether the source decides itself when a failed record comes again.
     pub(crate) is_queue: bool,
+    /// Whether the records of a job must all have the same ordering key, or none.
+    pub(crate) has_one_key: bool,
 }
 
 /// What is to happen with a fetched record.
@@ -162,6 +164,10 @@ impl Window {
         }
     }
 
+    pub(crate) const fn set_job_records(&mut self, records: usize) {
+        self.pacing.job_records = records;
+    }
+
     /// Returns how many more records fit, if that is enough to be worth a fetch.
     fn room(&self) -> Option<usize> {
         let Pacing { job_records, concurrency, is_queue, .. } = self.pacing;
@@ -247,6 +253,10 @@ impl Window {
             let (before, failures) = (job.records.len(), waiting.front().map_or(0, |it| retries.attempts(&it.record)));
             // Alone, a record that the target cannot take fails no others with it.
             if failures > 0 && before > 0 {
+                break;
+            }
+            let firsts = job.records.first().zip(waiting.front());
+            if self.pacing.has_one_key && firsts.is_some_and(|(one, other)| one.record.key != other.record.key) {
                 break;
             }
             while !is_full && let Some(open) = waiting.pop_front() {

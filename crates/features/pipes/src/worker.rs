@@ -48,6 +48,7 @@ struct Assigned {
 struct Worker {
     ports: Arc<Ports>,
     board: Arc<Board>,
+    node_stops: watch::Receiver<bool>,
     assigned: BTreeMap<Uid, Assigned>,
     /// Each returns its pipe when the runner has ended.
     runners: FuturesUnordered<PortFuture<'static, Uid>>,
@@ -62,7 +63,8 @@ pub async fn run(ports: Ports, meter: Meter, mut stop: watch::Receiver<bool>) {
         .nodes
         .serve(Topic::Pipes, Arc::new(move |question| Box::pin(std::future::ready(Ok(asked.answer(&question))))));
     let mut changes = ports.context.view_store.changes();
-    let mut worker = Worker { ports, board, assigned: BTreeMap::new(), runners: FuturesUnordered::new() };
+    let mut worker =
+        Worker { ports, board, node_stops: stop.clone(), assigned: BTreeMap::new(), runners: FuturesUnordered::new() };
     loop {
         changes.mark_unchanged();
         let view = worker.ports.context.view_store.current();
@@ -114,7 +116,7 @@ impl Worker {
     }
 
     fn start(&self, view: &View, stored: &Arc<Resource>, lead: Lead) -> Option<watch::Sender<bool>> {
-        let Some(pipe) = Pipe::new(&self.ports, view, stored, lead).map(Arc::new) else {
+        let Some(pipe) = Pipe::new(&self.ports, view, stored, lead, self.node_stops.clone()).map(Arc::new) else {
             tracing::error!(uid = %stored.uid, "this build cannot read a pipe, which therefore does not run; upgrade this node");
             return None;
         };

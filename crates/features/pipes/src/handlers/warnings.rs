@@ -13,8 +13,9 @@ use bascule_statemachine::level::resources::{ARCHIVE, PIPE};
 use bascule_targets::kind::TargetObstacle;
 use bascule_targets::kinds;
 use bascule_view::pipes::Part;
-use bascule_view::{Queue, View};
+use bascule_view::{Queue, View, log_groups};
 
+use crate::pipe::missing_log_group;
 use crate::settings::targets::NewPipe;
 
 /// Returns the warnings for a pipe with these parts.
@@ -22,6 +23,9 @@ pub(super) fn of(pipe: &NewPipe<'_>, targets: &[Target]) -> Vec<Warning> {
     let mut all: Vec<_> = targets.iter().filter_map(|target| obstacle(pipe, target)).collect();
     let part = |part: Part| targets.iter().find(|it| it.id.as_str() == part.id());
     let Some((source, target)) = part(Part::Source).zip(part(Part::Target)) else { return all };
+    let filters = &pipe.settings.filters;
+    let of_filters = filters.problem.as_ref().map_or(&filters.warnings[..], std::slice::from_ref);
+    all.extend(of_filters.iter().map(|why| warning(Reason::InvalidState, source, format!("The pipe's {why}."))));
     // The rules of another account are not revealed.
     let Some(own) = target.local_arn().filter(|arn| arn.account() == pipe.arn.account()) else { return all };
     if drops_everything(pipe.view, own) {
@@ -31,6 +35,7 @@ pub(super) fn of(pipe: &NewPipe<'_>, targets: &[Target]) -> Vec<Warning> {
     }
     let has_key = |owner: Uid| pipe.view.keys.key_of(owner).is_some();
     let keeper = pipe.view.queue_of(own).map(|it| it.uid).or_else(|| pipe.view.bus_of(own).map(|it| it.uid));
+    let keeper = keeper.or_else(|| log_groups::of_arn(pipe.view, own).map(|it| it.uid));
     let from = source.local_arn().and_then(|arn| pipe.view.queue_of(arn));
     if from.is_some_and(|it| has_keyed_messages(pipe.view, it)) && keeper.is_some_and(|it| !has_key(it)) {
         let message = "Messages of the source have a customer-managed key, and the target has none. Denying or disabling that key \
@@ -55,6 +60,9 @@ fn obstacle(pipe: &NewPipe<'_>, target: &Target) -> Option<Warning> {
     let until = |code, why: String, cure: &str| {
         Some(warning(code, target, format!("{why}. Records wait in the source until {cure}.")))
     };
+    if let Some(why) = missing_log_group(view, target, pipe.arn.account().unwrap_or_default()) {
+        return until(Reason::ResourceNotFound, why, "you create it");
+    }
     // Whether another account's resource exists is not revealed.
     match kind.filter(|_| target.arn.account() == pipe.arn.account()).and_then(|it| it.obstacle(view, &target.arn)) {
         Some(TargetObstacle::Missing(what)) => {

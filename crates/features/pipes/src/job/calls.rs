@@ -159,10 +159,10 @@ impl<'a> Work<'a> {
         if target.arn.service() == "bascule" {
             payload.ordering_key = own_key.unwrap_or_default();
         }
-        // Such records must not reach a log file in plain text.
+        // Such records must not reach a log file in plain text. Any message of a queue can have kept its bus's key.
         let (view, source) = (&self.permits.view, self.permits.source.target.local_arn());
-        payload.had_customer_key =
-            source.and_then(|arn| view.queue_of(arn)).is_some_and(|queue| view.keys.key_of(queue.uid).is_some());
+        payload.had_customer_key = target.arn.service() == "logs"
+            || source.and_then(|arn| view.queue_of(arn)).is_some_and(|queue| view.keys.key_of(queue.uid).is_some());
         let event = self.event_around(first, id, &key).into();
         let call = UnstoredCall {
             permit: self.permit(callee, None)?,

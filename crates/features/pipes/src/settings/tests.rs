@@ -43,7 +43,14 @@ fn sources_get_their_defaults() {
 
 #[test]
 fn the_first_call_decides_the_batch_size() {
+    let with_query = |value: &str| {
+        let http =
+            HttpParameters { query_string_parameters: [("id".into(), value.into())].into(), ..Default::default() };
+        Request { batch_size: 5, http_parameters: Some(http), ..pipe(QUEUE, WEBHOOK) }
+    };
     for (request, records, reads_answer) in [
+        (with_query("7"), 5, true),
+        (with_query("$.body.id"), 1, false),
         (pipe(QUEUE, WEBHOOK), 1, false),
         (Request { batch_size: 5, ..pipe(QUEUE, WEBHOOK) }, 5, true),
         (pipe(QUEUE, FUNCTION), 10, true),
@@ -86,6 +93,7 @@ fn wrong_settings_are_named() {
         (Request { dead_letter_queue_arn: QUEUE.into(), ..pipe(QUEUE, BUS) }, "own redrive policy"),
         (Request { enrichment: BUS.into(), ..pipe(QUEUE, BUS) }, "API destination or a Lambda function"),
         (filters(&["{\"a\":[1]}"; 6]), "at most 5"),
+        (pipe(QUEUE, "arn:aws:states:us-east-1:000000000000:stateMachine:m"), "FIRE_AND_FORGET"),
         (filters(&[""]), "needs a pattern"),
         (filters(&["{\"a\":1}"]), "pattern"),
     ] {

@@ -8,7 +8,8 @@ use bascule_targets::source::BodyEncoding;
 use super::*;
 use crate::item::tests::record;
 
-const PACING: Pacing = Pacing { job_records: 3, batch_window_ms: 0, concurrency: 2, is_queue: false };
+const PACING: Pacing =
+    Pacing { job_records: 3, batch_window_ms: 0, concurrency: 2, is_queue: false, has_one_key: false };
 const START: BootMillis = BootMillis(100_000);
 
 fn open(number: u64, group: &str, verdict: Verdict) -> Open {
@@ -46,6 +47,13 @@ fn jobs_are_limited_and_never_share_a_group() {
         let jobs: Vec<_> = std::iter::from_fn(|| window.next_job(&retries, START)).map(|it| numbers(&it)).collect();
         assert_eq!(jobs, expected, "{groups}");
     }
+}
+
+#[test]
+fn a_job_can_be_limited_to_one_key() {
+    let (mut window, retries) = filled(Pacing { has_one_key: true, ..PACING }, "abab");
+    let jobs: Vec<_> = std::iter::from_fn(|| window.next_job(&retries, START)).map(|it| numbers(&it)).collect();
+    assert_eq!(jobs, [[0, 2], [1, 3]]);
 }
 
 #[test]

@@ -110,10 +110,6 @@ fn target(converter: &mut Converter<'_>, properties: &mut Properties, pipe: &mut
     rename(&mut parameters, &[("InputTemplate", "InputTemplate"), ("HttpParameters", "HttpParameters")], pipe);
     for (key, renaming) in TARGETS {
         let Some(mut own) = parameters.nested(key)? else { continue };
-        if key == STATE_MACHINE && own.0.get("InvocationType").is_some_and(|it| it == "REQUEST_RESPONSE") {
-            own.take("InvocationType");
-            converter.skip("`REQUEST_RESPONSE` is not supported for a state machine; the pipe only starts it");
-        }
         if key == BUS {
             pipe["EventResources"] = json!({"Arns": to_list(own.take("Resources"))?});
         }
@@ -121,6 +117,12 @@ fn target(converter: &mut Converter<'_>, properties: &mut Properties, pipe: &mut
         converter.skip_rest(&format!("`{key}`: "), own);
     }
     converter.skip_rest("`TargetParameters`: ", parameters);
+    // In AWS, `REQUEST_RESPONSE` is the default.
+    let is_machine = pipe["Target"].as_str().is_some_and(|arn| arn.split(':').nth(2) == Some("states"));
+    if is_machine && pipe["InvocationType"] != "FIRE_AND_FORGET" {
+        pipe["InvocationType"] = json!("FIRE_AND_FORGET");
+        converter.skip("`REQUEST_RESPONSE` is not supported for a state machine; the pipe only starts it");
+    }
     Ok(())
 }
 

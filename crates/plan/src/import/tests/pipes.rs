@@ -47,6 +47,7 @@ fn a_pipe_is_converted_or_named() {
             ),
             "skipped: It: `REQUEST_RESPONSE`",
         ),
+        (machine.clone(), "skipped: It: `REQUEST_RESPONSE`"),
         (to("arn:aws:ecs:eu-west-1:111122223333:cluster/c"), "skipped: It: Bascule has no equivalent"),
         (from("kinesis:eu-west-1:111122223333:stream/s"), "skipped: It: Kinesis streams"),
         (from("dynamodb:eu-west-1:111122223333:table/t/stream/s"), "skipped: It: DynamoDB streams"),
