@@ -34,6 +34,7 @@ pub mod generic;
 mod iam;
 mod organization;
 pub mod sections;
+pub mod unmanaged;
 
 /// Fetches all pages of a list call.
 macro_rules! list_all {

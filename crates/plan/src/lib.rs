@@ -18,7 +18,7 @@ use bascule_cli_io::output::yaml;
 
 use crate::catalog::RESOURCE_TYPES;
 use crate::document::{BusDocument, ConnectionDocument, QueueDocument, ResourceFile};
-use crate::generic::Definitions;
+use crate::generic::{Definition, Definitions};
 use crate::ids::IdPlaceholders;
 use crate::listing::Listing;
 use crate::message::FileMessage;
@@ -107,6 +107,8 @@ pub struct Setup {
     pub users: SetupSection<User>,
     /// The resources that were copied from the cluster, because the folder only refers to them.
     pub referred: BTreeSet<Named>,
+    /// The cluster's pipes and schedules that are neither in the folder nor pruned.
+    pub unmanaged: Vec<Definition>,
     /// The buses that count as references although their files do not say so.
     pub assumed_references: BTreeSet<String>,
 }

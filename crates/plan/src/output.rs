@@ -114,7 +114,7 @@ fn add_totals(view: &mut CommandOutput, plan: &ApplyPlan, statuses: &[StepResult
     }
     let referred: Vec<String> = plan.referred.iter().map(|(kind, name)| format!("{kind} `{name}`")).collect();
     if !referred.is_empty() {
-        view.add(OutputBlock::Line(format!("kept because the folder refers to them: {}", referred.join(", "))));
+        view.add(OutputBlock::Line(format!("kept because they are still in use: {}", referred.join(", "))));
     }
     view.json = std::mem::take(&mut view.json)
         .number("CreateCount", create as u64)

@@ -165,7 +165,7 @@ pub struct ApplyPlan {
     pub steps: Vec<ApplyStep>,
     /// The number of resources that are kept although they are not in the folder.
     pub left_alone_count: usize,
-    /// The resources that are not pruned, because the folder refers to them.
+    /// The resources that are not pruned, because the folder, or a pipe or schedule that stays, refers to them.
     pub referred: Vec<Named>,
     /// Warnings about buses that were taken for references.
     pub assumptions: Vec<String>,

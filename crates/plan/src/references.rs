@@ -137,6 +137,7 @@ fn references(setup: &Setup) -> Vec<&str> {
     let redrives = setup.queues.values().filter_map(|queue| queue.redrive_policy.as_ref());
     all.extend(redrives.map(|it| it.dead_letter_target_arn.as_str()));
     all.extend(RESOURCE_TYPES.iter().flat_map(|kind| setup.generic.of(kind)).flat_map(|it| it.references()));
+    all.extend(setup.unmanaged.iter().flat_map(Definition::references));
     for bus in setup.buses.values() {
         all.extend(bus.dead_letter_config.iter().map(|it| it.arn.as_str()));
         for rule in &bus.rules {
@@ -153,6 +154,12 @@ fn references(setup: &Setup) -> Vec<&str> {
     }
     all.extend(setup.organization.iter().flatten().flat_map(|(_, it)| &it.attached_policy_arns).map(String::as_str));
     all
+}
+
+/// Whether a resource of the setup names the one with this ARN. True also if the ARN is of no known type.
+pub fn is_used(setup: &Setup, home: Option<&Scope>, arn: &str) -> bool {
+    let used = named(home, arn);
+    used.is_none() || references(setup).into_iter().any(|it| named(home, it) == used)
 }
 
 /// Copies a resource from the cluster if the folder lacks it. Returns whether it did.

@@ -60,9 +60,11 @@ pub async fn validate(
             }
             (_, Some(error)) => StepResult::Refused(error_summary(&error)),
         });
-        // Earlier steps may resolve "not found" and "in use" warnings, so drop those.
-        let lasting = told.into_iter().filter(|it| {
-            !matches!(Reason::from_name(&it.warning_code), Some(Reason::ResourceNotFound | Reason::ResourceInUse))
+        // Earlier steps may resolve these warnings, but none changes a user that the plan does not know.
+        let lasting = told.into_iter().filter(|it| match Reason::from_name(&it.warning_code) {
+            Some(Reason::ResourceNotFound) => false,
+            Some(Reason::ResourceInUse) => !references::is_used(live, cluster.home.as_ref(), &it.resource_arn),
+            _ => true,
         });
         warnings.extend(lasting.map(|it| it.warning_message));
         if forecast.changes_own_rights(step) && steps.len() > results.len() {

@@ -144,7 +144,27 @@ fn plan_agrees_with_apply_about_unique_settings_and_references() -> Outcome {
     let keeps_group =
         "LogGroups: [{LogGroupName: /b}]\nLogDeliveryDestinations: [{Name: a, LogGroupArn: 'LOGS:log-group:/a'}]";
     write_folder(&daemon, &format!("{keeps_group}\nEventBus: {{Name: c}}"))?;
-    contains(&sh(&daemon, "bascule apply d --prune", 0)?, "kept because the folder refers to them: log group `/a`")
+    contains(&sh(&daemon, "bascule apply d --prune", 0)?, "kept because they are still in use: log group `/a`")
+}
+
+#[test]
+fn a_prune_keeps_what_pipes_and_reminders_outside_the_folder_use() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    for line in [
+        "queue create in",
+        "queue create late",
+        "queue create unused",
+        "pipe push in --url https://localhost:1/",
+        "reminder setup late",
+        "reminder put late a --in 1d --body a",
+    ] {
+        sh(&daemon, &format!("bascule {line}"), 0)?;
+    }
+    write_folder(&daemon, "Roles: []")?;
+    let applied: serde_json::Value =
+        serde_json::from_str(&sh(&daemon, "bascule apply d --prune -o json 2>errors", 0)?)?;
+    anyhow::ensure!(applied["DeleteCount"] == 1 && applied["Steps"][0]["Name"] == "unused", "{applied}");
+    Ok(())
 }
 
 #[test]
@@ -223,7 +243,7 @@ fn an_import_leaves_alone_what_it_refers_to_and_a_definition_is_marked() -> Outc
     fs::write(daemon.home().join("template.yaml"), TEMPLATE)?;
     sh(&daemon, "bascule encryption-key create shared && bascule apply d", 0)?;
     let applied = sh(&daemon, "bascule import aws template.yaml --out in && bascule apply in --prune", 0)?;
-    contains(&applied, "kept because the folder refers to them: queue `inbox`")?;
+    contains(&applied, "kept because they are still in use: queue `inbox`")?;
     sh(&daemon, "bascule plan in --prune --detailed-exitcode", 0)?;
     let exported = sh(&daemon, "bascule export out && cat out/buses/shared.yaml out/queues.yaml", 0)?;
     for part in ["for all", "owner: platform", "\"stored\"", "\"added\"", "Name: theirs", "Name: Rule", "Name: inbox"] {

@@ -103,12 +103,15 @@ impl FolderArgs {
     /// Reads the cluster. Returns the plan, the folder with what it refers to, and the cluster's state.
     async fn steps(
         &self,
-        wanted: Setup,
+        mut wanted: Setup,
         listing: &Listing,
         client: ApiClient,
     ) -> Result<(Steps, Setup, CurrentSetup), Error> {
         let options = PlanOptions { prune: self.prune, renew_secrets: self.renew_secrets };
         let live = current::read(client, Some(&wanted)).await?;
+        if self.prune {
+            wanted.unmanaged = Box::pin(current::unmanaged::read(&live.cluster.client, &wanted.generic)).await?;
+        }
         let home = live.cluster.home.as_ref();
         let assumptions = references::assumption_warnings(&wanted, &live.setup);
         let mut wanted = references::resolve(wanted.with_placeholders(&live.cluster.ids), &live.setup, home);
