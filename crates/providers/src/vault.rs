@@ -41,7 +41,8 @@ pub(crate) struct Vault {
 impl Vault {
     pub(crate) fn open(config: VaultConfig, env: &ProviderEnv) -> Result<Arc<dyn Backend>, String> {
         let client = JsonClient::new(&config.endpoint, env)?;
-        Ok(Arc::new(Self { client, config, session: Session::default(), retry: Retry::new(env), env: env.clone() }))
+        let session = Session::new(&config);
+        Ok(Arc::new(Self { client, config, session, retry: Retry::new(env), env: env.clone() }))
     }
 
     fn request(&self, authority: &str, method: &Method, path: &str, token: Option<&str>) -> http::request::Builder {

@@ -118,3 +118,15 @@ async fn the_token_of_a_login_is_renewed() -> Outcome {
     ensure!(until("the token is renewed", WAIT_TIMEOUT, renewal).await?.header("x-vault-token") == "issued");
     Ok(())
 }
+
+#[tokio::test]
+async fn all_uses_in_a_process_try_a_rejected_secret_once() -> Outcome {
+    let site = Site::new()?;
+    let vault = Fake::start(Some(site.tls.clone()), |_| Answer::json(400, &json!({ "errors": ["invalid"] }))).await?;
+    let providers = site.configure(Kind::Vault, &vault, "auth = 'approle'\nrole_id = 'r'\nsecret_id_file = 'token'")?;
+    for _ in 0..3 {
+        ensure!(open(providers.clone())?.create(id(1)).await.is_err());
+    }
+    ensure!(vault.take_requests().len() == 1);
+    Ok(())
+}

@@ -1,6 +1,8 @@
 //! Gets the token for Vault, from a file or by a login, and renews it.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Method;
@@ -12,7 +14,7 @@ use bascule_keyring::key_store::StoreError;
 
 use super::Vault;
 use crate::backend::{logged, malformed_response, refused};
-use crate::config::{LoginMethod, VaultAuth, VaultLogin};
+use crate::config::{LoginMethod, VaultAuth, VaultConfig, VaultLogin};
 use crate::credentials;
 use crate::env::blocking;
 use crate::https::{Document, Reply};
@@ -20,12 +22,30 @@ use crate::limits::{LOGIN_PAUSE_MS, REJECTED_SECRET_PAUSE_MS, TOKEN_RENEWAL_LIMI
 
 type Token = Zeroizing<String>;
 
+type LastRefusal = Arc<tokio::sync::Mutex<Option<Refusal>>>;
+
+/// The seal, the signer and the keys each open the provider, but Vault adds up their failed logins when it locks a role.
+static APPROLE_REFUSALS: Mutex<BTreeMap<[String; 4], LastRefusal>> = Mutex::new(BTreeMap::new());
+
 /// What one provider remembers of its token.
-#[derive(Default)]
 pub(super) struct Session {
     lease: Mutex<Option<Lease>>,
     /// Held during a login, so that concurrent calls share one.
-    last_refusal: tokio::sync::Mutex<Option<Refusal>>,
+    last_refusal: LastRefusal,
+}
+
+impl Session {
+    pub(super) fn new(config: &VaultConfig) -> Self {
+        let last_refusal = match &config.auth {
+            VaultAuth::Login(VaultLogin { method: LoginMethod::AppRole, mount, role, .. }) => {
+                let (server, namespace) = (config.endpoint.authority.clone(), config.namespace.clone());
+                let login = [server, namespace.unwrap_or_default(), mount.clone(), role.clone()];
+                Arc::clone(APPROLE_REFUSALS.lock().entry(login).or_default())
+            }
+            _ => LastRefusal::default(),
+        };
+        Self { lease: Mutex::default(), last_refusal }
+    }
 }
 
 /// A token and its times, on the boot clock.
@@ -97,7 +117,10 @@ impl Vault {
         // Vault's own message may quote the credentials.
         let (pause_ms, advice) = match (login.method, reply.status) {
             (LoginMethod::AppRole, 400) => (REJECTED_SECRET_PAUSE_MS, "check `role_id`, and replace `secret_id_file`"),
-            (LoginMethod::AppRole, _) => (LOGIN_PAUSE_MS, "check `auth_mount`, and whether Vault has locked the role"),
+            (LoginMethod::AppRole, _) => (
+                LOGIN_PAUSE_MS,
+                "check `auth_mount`, and whether Vault has locked the role (docs/security/key-providers.md#vault)",
+            ),
             (LoginMethod::Kubernetes, _) => (LOGIN_PAUSE_MS, "check `auth_mount`, `role` and the service account"),
         };
         let error = refused(format!("it rejects the login (HTTP status {}); an operator must {advice}", reply.status));
