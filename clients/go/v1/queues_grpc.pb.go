@@ -152,8 +152,8 @@ type QueuesClient interface {
 	// repeat with the same `request_id` starts a new task if the first has ended and the queue has messages.
 	//
 	// A moved message keeps its body, attributes, group and sender. It gets a new id, age and receive count, and the
-	// destination's delay. It is encrypted with the destination's key, or else with the cluster's. The destination's
-	// maximum message size does not apply.
+	// destination's delay. It is encrypted with the destination's key. If that queue has none, it keeps its
+	// customer-managed key. The destination's maximum message size does not apply.
 	//
 	// The task waits while the destination is full or a key is unavailable. A message that had to wait goes to the end of
 	// the dead-letter queue, so check afterwards whether any are left.
@@ -546,8 +546,8 @@ type QueuesServer interface {
 	// repeat with the same `request_id` starts a new task if the first has ended and the queue has messages.
 	//
 	// A moved message keeps its body, attributes, group and sender. It gets a new id, age and receive count, and the
-	// destination's delay. It is encrypted with the destination's key, or else with the cluster's. The destination's
-	// maximum message size does not apply.
+	// destination's delay. It is encrypted with the destination's key. If that queue has none, it keeps its
+	// customer-managed key. The destination's maximum message size does not apply.
 	//
 	// The task waits while the destination is full or a key is unavailable. A message that had to wait goes to the end of
 	// the dead-letter queue, so check afterwards whether any are left.

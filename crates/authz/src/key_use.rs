@@ -1,5 +1,6 @@
 //! Finds the customer-managed keys on which a request also needs `kms:Decrypt` or `kms:GenerateDataKey`.
 
+use bascule_model::uid::Uid;
 use bascule_policy::request::{Value, Values};
 use bascule_statemachine::codec::control::keys;
 use bascule_view::{EncryptionKey, View};
@@ -45,6 +46,12 @@ pub(super) fn check(
                 .map_err(|denial| explained(&denial, &format!("{DECRYPT} on `{}`", decrypt.arn)))
         })
     })?;
+    for key in disabled_keys(view, request) {
+        ask(view, request, (DECRYPT, key), |decrypt| {
+            require(view, caller, decrypt, Requirement::OnlyNoDeny, observe)
+                .map_err(|denial| explained(&denial, &format!("{DECRYPT} on `{}`", decrypt.arn)))
+        })?;
+    }
     let Some(key) = key_to_encrypt(view, caller, request) else { return Ok(()) };
     ask(view, request, (ENCRYPT, key), |encrypt| {
         require(view, caller, encrypt, Requirement::NoDeny, observe).map_err(|denial| {
@@ -99,11 +106,23 @@ pub(super) fn key_to_encrypt<'a>(
 
 /// Returns the keys that guard the data that the request reads.
 pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) -> Vec<&'a EncryptionKey> {
+    owners_read(view, request).flat_map(|owner| view.keys.guards_of(owner)).map(|key| &**key).collect()
+}
+
+/// Returns the earlier keys that guard that data once they are enabled again. A route or a replay outlasts its call, so
+/// a `Deny` of them counts now. A receive needs no such check, because it checks the key of each message.
+fn disabled_keys<'a>(view: &'a View, request: &AuthzRequest<'_>) -> Vec<&'a EncryptionKey> {
+    let owners = owners_read(view, request).filter(|owner| view.queue_by_uid(*owner).is_none());
+    owners.flat_map(|owner| view.keys.disabled_guards_of(owner)).map(|key| &**key).collect()
+}
+
+/// Returns the resources under whose keys the request reads.
+fn owners_read(view: &View, request: &AuthzRequest<'_>) -> impl Iterator<Item = Uid> + use<> {
     if view.keys.is_empty()
         || !READS.iter().any(|read| read.eq_ignore_ascii_case(request.action))
         || omits_event(request)
     {
-        return Vec::new();
+        return [None, None].into_iter().flatten();
     }
     let owners = match ResolvedResource::of(request, view) {
         ResolvedResource::Bus(bus) => [Some(bus.uid), None],
@@ -115,5 +134,5 @@ pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) ->
         }
         _ => [None, None],
     };
-    owners.into_iter().flatten().flat_map(|owner| view.keys.guards_of(owner)).map(|key| &**key).collect()
+    owners.into_iter().flatten()
 }

@@ -1,5 +1,6 @@
 //! Wraps and unwraps data keys with customer-managed keys, and creates and destroys those keys at their providers.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
@@ -169,7 +170,28 @@ impl CustomerKeys {
 
     /// Erases the cached data keys that may no longer be used. Returns how many their provider failed to unwrap.
     pub(crate) fn expire(&self, view: &View) -> usize {
-        self.cache.expire(|id| view.keys.wrapping_key(id).map_or(0, |key| cache_limit_ms(key)))
+        let enabled = |id| view.keys.wrapping_key(id).filter(|key| key.spec.state() == KeyState::Enabled);
+        self.cache.expire(|id| enabled(id).map(|key| cache_limit_ms(key)));
+        self.cache.failing().len()
+    }
+
+    /// Asks again for the data keys that have failed, so that their repair is noticed also if nobody uses them.
+    pub(crate) async fn retry_failing(&self, view: &View) {
+        let mut failed = BTreeSet::new();
+        for (id, _) in self.cache.failing() {
+            let key = view.keys.wrapping_key(id).map(|key| key.uid);
+            if !failed.contains(&key) && self.data_key(view, id).await.is_err() {
+                failed.insert(key);
+            }
+        }
+    }
+
+    /// Returns the keys whose provider fails to unwrap a data key for this node, each once, with the reason.
+    #[must_use]
+    pub fn failing<'a>(&self, view: &'a View) -> Vec<(&'a Arc<EncryptionKey>, StoreError)> {
+        let mut seen = BTreeSet::new();
+        let all = self.cache.failing().into_iter().filter_map(|(id, why)| Some((view.keys.wrapping_key(id)?, why)));
+        all.filter(|(key, _)| seen.insert(key.uid)).collect()
     }
 }
 

@@ -126,6 +126,13 @@ impl EventText {
         self.rest.as_mut().map_or(&mut self.before, |rest| &mut rest.1).push_str(words);
     }
 
+    /// The data key of its quotation, if that is encrypted.
+    #[must_use]
+    pub fn key(&self) -> Option<KeyId> {
+        let (Quoted::Encrypted(encoded), _) = self.rest.as_deref()? else { return None };
+        key_of(&STANDARD_NO_PAD.decode(encoded).ok()?)
+    }
+
     /// Whether it has a quotation.
     #[must_use]
     pub const fn has_quotation(&self) -> bool {

@@ -27,6 +27,8 @@ struct Entry {
     /// The key, and when the provider was asked for it.
     key: Option<(Arc<DataKey>, BootMillis)>,
     failure: Option<(StoreError, BootMillis)>,
+    /// Why the last fetch failed. Unlike `failure`, it stays until a fetch succeeds, and makes no caller fail.
+    unresolved: Option<StoreError>,
     fetch: Option<watch::Receiver<Option<Fetched>>>,
 }
 
@@ -48,7 +50,8 @@ impl Entry {
             // The key was withdrawn at the provider.
             Err(StoreError::Refused(_) | StoreError::NotConfigured(_)) => None,
         };
-        *self = Self { key, failure: fetched.clone().err().map(|error| (error, now)), fetch: None };
+        let unresolved = fetched.clone().err();
+        *self = Self { key, failure: unresolved.clone().map(|error| (error, now)), unresolved, fetch: None };
     }
 }
 
@@ -110,16 +113,21 @@ impl KeyCache {
         receiver
     }
 
-    /// Erases the keys that are older than their limit. Returns the number of keys whose last fetch failed.
-    pub(crate) fn expire(&self, limit_ms: impl Fn(KeyId) -> u64) -> usize {
+    /// Erases the keys that are older than their limit. The limit is `None` for a key that may no longer be used.
+    pub(crate) fn expire(&self, limit_ms: impl Fn(KeyId) -> Option<u64>) {
         let (now, mut entries) = (self.clock.boot(), self.entries.lock());
         entries.retain(|id, entry| {
-            let fetching = entry.is_fetching();
-            entry.key.take_if(|(_, asked)| now.since(*asked) >= limit_ms(*id));
+            let (fetching, limit_ms) = (entry.is_fetching(), limit_ms(*id));
+            entry.key.take_if(|(_, asked)| now.since(*asked) >= limit_ms.unwrap_or(0));
+            entry.unresolved.take_if(|_| limit_ms.is_none());
             entry.failure.take_if(|(_, failed)| !fetching && now.since(*failed) >= FAILURE_KEPT_MS);
-            fetching || entry.key.is_some() || entry.failure.is_some()
+            fetching || entry.key.is_some() || entry.failure.is_some() || entry.unresolved.is_some()
         });
-        entries.values().filter(|entry| entry.failure.is_some()).count()
+    }
+
+    /// Returns the keys whose last fetch failed, and why.
+    pub(crate) fn failing(&self) -> Vec<(KeyId, StoreError)> {
+        self.entries.lock().iter().filter_map(|(id, entry)| Some((*id, entry.unresolved.clone()?))).collect()
     }
 
     pub(crate) fn clear(&self) {

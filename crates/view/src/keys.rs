@@ -273,6 +273,14 @@ impl KeyIndex {
         })
     }
 
+    /// The earlier keys of an owner that cannot be used now, but can be enabled again.
+    pub fn disabled_guards_of(&self, owner: Uid) -> impl Iterator<Item = &Arc<EncryptionKey>> {
+        let present = self.key_of(owner).map(|key| key.uid);
+        self.used_by(owner).filter(move |key| {
+            Some(key.uid) != present && matches!(key.spec.state(), KeyState::Disabled | KeyState::PendingDeletion)
+        })
+    }
+
     /// The customer-managed key that wraps a data key, and those that did before.
     pub fn guards_of_data_key(&self, id: KeyId) -> impl Iterator<Item = &Arc<EncryptionKey>> {
         let earlier = self.data_key(id).into_iter().flat_map(|stored| &stored.earlier_keys);

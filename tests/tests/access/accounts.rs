@@ -9,13 +9,15 @@ use bascule_api::iam::v1::{
     PolicyDecision, ReopenAccountRequest, SimulatePrincipalPolicyRequest,
 };
 use bascule_api::v1::{
-    DescribeEventBusRequest, DescribeRuleRequest, PutEventsRequestEntry, PutPermissionRequest, PutRuleRequest,
-    PutTargetsRequest, RemovePermissionRequest,
+    DescribeEventBusRequest, DescribeRuleRequest, PutEventsRequestEntry, PutPermissionRequest, PutQueuePolicyRequest,
+    PutRuleRequest, PutTargetsRequest, RemovePermissionRequest,
 };
 use bascule_tests::client::{Client, entry, reason, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::principals::{TestPrincipals, allow};
 use bascule_tests::{Outcome, wait};
+
+use crate::providers::setup::cli;
 
 const A: &str = "000000000000";
 const B: &str = "111111111111";
@@ -350,6 +352,46 @@ async fn a_rule_belongs_to_the_account_that_created_it() -> Outcome {
     ensure!(refused.as_deref() == Some("ACCESS_DENIED"), "B sees a rule of A: {refused:?}");
     let refused = world.b.session().rules().put_rule(put("all")).await.err().map(|status| reason(&status));
     ensure!(refused.as_deref() == Some("ACCESS_DENIED"), "B changes a rule of A: {refused:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_subscribers_target_stays_denied_if_the_owner_changes_its_retries() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let world = TwoAccounts::of(&daemon).await?;
+    let operator = world.principals.operator();
+    let policy = format!(
+        r#"{{"Statement":{{"Effect":"Allow","Principal":{{"AWS":"{B}"}},"Action":"events:PutTargets","Resource":"{}"}}}}"#,
+        BUS.replace("event-bus/shared", "rule/shared/*")
+    );
+    let request = PutPermissionRequest { event_bus_name: "shared".to_owned(), policy, ..Default::default() };
+    operator.session().event_buses().put_permission(request).await?;
+    let key_policy = |effect: &str| {
+        format!(
+            r#"{{"Statement":{{"Effect":"{effect}","Principal":{{"AWS":"{B}"}},"Action":"kms:Decrypt","Resource":"*"}}}}"#
+        )
+    };
+    cli(&daemon, &format!("encryption-key create k --policy {}", key_policy("Allow")))?;
+    cli(&daemon, "bus update shared --kms-key-identifier k")?;
+    let queue = world.b.queue("theirs").await?;
+    let policy = format!(
+        r#"{{"Statement":{{"Effect":"Allow","Principal":{{"Service":"events.amazonaws.com"}},"Action":"sqs:SendMessage",
+            "Resource":"{queue}","Condition":{{"StringEquals":{{"aws:SourceAccount":"{A}"}}}}}}}}"#
+    );
+    let request = PutQueuePolicyRequest { queue_name: "theirs".to_owned(), policy, ..Default::default() };
+    world.b.session().queues().put_queue_policy(request).await?;
+    world.b.targets(BUS, "all", vec![target("theirs", &queue)]).await?;
+    cli(&daemon, &format!("encryption-key update k --policy {}", key_policy("Deny")))?;
+    cli(&daemon, "target update --bus shared --rule all --id theirs --max-retry-attempts 5")?;
+    operator
+        .put_one(PutEventsRequestEntry { event_bus_name: "shared".to_owned(), ..entry("shop", "sold", "{}") })
+        .await?;
+    wait::until("the delivery is denied", wait::WAIT_TIMEOUT, async || {
+        let all = format!("{:?}", operator.deliveries("shared", "all").await?);
+        Ok(all.contains(&format!("account {B} is denied")).then_some(()))
+    })
+    .await?;
+    ensure!(world.b.drain("theirs").await?.is_empty());
     Ok(())
 }
 

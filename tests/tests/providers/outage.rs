@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
-use bascule_tests::Outcome;
 use bascule_tests::client::{Client, signing, target};
 use bascule_tests::daemon::{Daemon, Options};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, stays, until};
+use bascule_tests::{Outcome, command};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -94,6 +94,12 @@ async fn an_outage_stops_only_expired_keys_and_loses_nothing() -> Outcome {
     let failed_calls: f64 = daemon.metrics()?.iter().filter(|(name, _)| is_failure(name)).map(|(_, count)| count).sum();
     ensure!(failed_calls > 0.0);
     ensure!(client.receive("short", Some(0)).await.is_err(), "a message was read after the cache had expired");
+    daemon.reload()?;
+    until("the status names the key", WAIT_TIMEOUT, async || {
+        let status = command::run(&daemon, &["cluster", "status"])?;
+        Ok(status.output.contains("of the customer-managed keys, such as").then_some(()))
+    })
+    .await?;
     let memory_after = daemon.rss_bytes()? >> 20;
 
     // A node starts and serves other keys without the provider.

@@ -80,6 +80,27 @@ async fn the_check_of_files_follows_a_reload() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_missing_key_of_the_node_or_bundle_of_authorities_is_reported() -> Outcome {
+    let node = Node::new()?;
+    start(&node, "")?.end()?;
+    fs::copy(node.at("node/pki/authority.pem"), node.at("roots.pem"))?;
+    let config = fs::read_to_string(node.at("node.toml"))?;
+    fs::write(node.at("node.toml"), format!("{config}\n[delivery]\nroots = 'roots.pem'\n"))?;
+    let daemon = node.start()?;
+    for name in ["node/pki/node.key", "node/pki/server.key", "roots.pem"] {
+        fs::rename(node.at(name), node.at("aside"))?;
+        daemon.reload()?;
+        until(&format!("the status names {name}"), WAIT_TIMEOUT, async || {
+            let wrong = cli(&daemon, "cluster status")?["Wrong"].to_string();
+            Ok((wrong.contains("could not start again") && wrong.contains(name)).then_some(()))
+        })
+        .await?;
+        fs::rename(node.at("aside"), node.at(name))?;
+    }
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn old_versions_in_vault_can_be_retired_and_a_lost_login_is_reported() -> Outcome {
     let Some(peer) = Peer::start(Kind::Vault, "seal::watch").await? else { return Ok(()) };
     let (secret, mut node) = (peer.use_approle().await?, Node::new()?);

@@ -63,7 +63,7 @@ pub fn open(
     Ok(Store::in_bucket(bucket.with_patience(config.timetable.interval_ms), spawn))
 }
 
-fn trusting_only(path: &Path, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
+pub(super) fn trusting_only(path: &Path, clock: &Arc<dyn Clock>) -> Result<OutboundConfig, Error> {
     let bundle = bascule_pki::pem::read(path).map_err(file("read", path))?;
     outbound(Roots::Only(&bundle), clock).map_err(|source| Error::BackupTrust { path: path.to_owned(), source })
 }

@@ -1,8 +1,8 @@
-//! Checks regularly that the node's keys and certificates are still usable on disk.
+//! Checks regularly that the node's keys and certificates are still usable, on disk and at their providers.
 //!
 //! A running node has them in memory, so a damaged or deleted file would otherwise show only at its next start.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use opentelemetry::metrics::Meter;
@@ -13,6 +13,7 @@ use tracing::subscriber::{NoSubscriber, with_default};
 use bascule_model::ambient::{Spawn, TaskKind};
 use bascule_ports::cluster::CANNOT_START;
 use bascule_providers::folder::key_file;
+use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_view::View;
 
 use crate::config::Settings;
@@ -23,6 +24,7 @@ use crate::services::preflight;
 use crate::services::readiness::Readiness;
 
 const HELP: &str = "docs/troubleshooting.md#files-unusable";
+const PROVIDER_HELP: &str = "docs/security/key-providers.md#when-a-provider-is-down";
 
 /// Holds the settings whose files are checked.
 pub struct FileWatch(watch::Sender<Settings>);
@@ -43,7 +45,12 @@ impl FileWatch {
 }
 
 /// Starts the checks, which end with the node's services.
-pub fn start(settings: &Settings, readiness: &Arc<Readiness>, meter: &Meter, spawn: &Arc<dyn Spawn>) -> FileWatch {
+pub fn start(
+    settings: &Settings,
+    (readiness, crypto): (&Arc<Readiness>, Weak<PayloadCrypto>),
+    meter: &Meter,
+    spawn: &Arc<dyn Spawn>,
+) -> FileWatch {
     let unusable = meter
         .u64_gauge("bascule_files_unusable")
         .with_description(
@@ -55,6 +62,7 @@ pub fn start(settings: &Settings, readiness: &Arc<Readiness>, meter: &Meter, spa
     let checking = async move {
         let (mut last, mut reported) = (None, false);
         while let Some(view) = readiness.view() {
+            let of_providers = crypto.upgrade().and_then(|crypto| failing_keys(&crypto, &view));
             let (settings, (done, result)) = (current.borrow_and_update().clone(), oneshot::channel());
             blocking.block(TaskKind::Maintenance, Box::new(move || drop(done.send(find_problem(&settings, &view)))));
             let Ok(found) = result.await else { return };
@@ -66,10 +74,11 @@ pub fn start(settings: &Settings, readiness: &Arc<Readiness>, meter: &Meter, spa
                     tracing::error!("this node {problem}");
                 }
                 unusable.record(u64::from(found.is_some()), &[]);
-                readiness.set_file_check(found.clone().map_or(Ok(()), Err));
+                readiness.set_file_check(found.clone().or_else(|| of_providers.clone()).map_or(Ok(()), Err));
                 reported = found.is_some();
             }
-            let pause_ms = if found.is_some() { FILE_CHECK_CONFIRM_MS } else { FILE_CHECK_INTERVAL_MS };
+            let pause_ms =
+                if found.is_some() || of_providers.is_some() { FILE_CHECK_CONFIRM_MS } else { FILE_CHECK_INTERVAL_MS };
             last = found;
             if let Ok(Err(_stopped)) = timeout(Duration::from_millis(pause_ms), current.changed()).await {
                 return;
@@ -86,6 +95,17 @@ fn find_problem(settings: &Settings, view: &View) -> Option<String> {
     let loaded = with_default(NoSubscriber::new(), || preflight::keys_and_certificates(settings));
     let Err(error) = loaded else { return missing_keys(settings, view) };
     Some(format!("{CANNOT_START}: {}. Do not restart it until this is corrected ({HELP})", error.chain()))
+}
+
+/// Reports the customer-managed keys that their provider does not let this node use. The text continues "this node".
+fn failing_keys(crypto: &PayloadCrypto, view: &View) -> Option<String> {
+    let failing = crypto.customer_keys().failing(view);
+    let ((key, why), count) = (failing.first()?, failing.len());
+    Some(format!(
+        "cannot use {count} of the customer-managed keys, such as `{}` of account {}: {why}. Puts and reads that need \
+         such a key fail once it has left the cache. Repair it at its provider, or disable it ({PROVIDER_HELP})",
+        key.name, key.account
+    ))
 }
 
 /// Reports the versions of local customer-managed keys that have no file. The text continues "this node".

@@ -25,12 +25,14 @@ use bascule_pki::{inventory, pem};
 use crate::config::Settings;
 use crate::config::sandbox::SandboxMode;
 use crate::config::settings::ListenConfig;
+use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::{self, InitState, NodeIdentity};
 use crate::process::error::{Error, file};
 use crate::process::system::{self, Env, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
 use crate::services::admin_access::AdminAccess;
 use crate::services::{backup_location, bootstrap, lent_credentials};
-use crate::trust::key_providers::KeyProviders;
+use crate::trust::certificates::NODE_KEY;
+use crate::trust::key_providers::{self, KeyProviders};
 use crate::trust::sandbox::plan;
 use crate::trust::{listener_certificates, node_settings, outbound_proxy, seal};
 
@@ -91,14 +93,33 @@ pub fn node_problems(settings: &Settings) -> Vec<String> {
     problems
 }
 
-/// Loads the root key, and the certificates and revocation lists that the operator provides.
+/// Loads the keys, certificates and logins that a running node has only in memory.
 ///
 /// # Errors
 /// Fails as a start would.
 pub fn keys_and_certificates(settings: &Settings) -> Result<(), Error> {
+    let clock = env().clock;
     root_key(settings, data_dir::identity(&settings.node.data)?.cluster)?;
     provided_certificate(settings)?;
-    listener_certificates::check(&settings.tls, &env().clock)
+    own_keys(&settings.tls)?;
+    listener_certificates::check(&settings.tls, &clock)?;
+    AdminAccess::load(settings)?;
+    key_providers::configured(settings)?;
+    outbound_proxy::load(settings)?;
+    // The system's CAs take long to load, and are not the operator's to mend.
+    settings.delivery.roots.as_ref().map(|_| bootstrap::outbound_tls(settings, &clock)).transpose()?;
+    let backup_roots = settings.backup.ca_file.as_ref().filter(|_| settings.backup.uses_bucket());
+    backup_roots.map(|path| backup_location::trusting_only(path, &clock)).transpose().map(drop)
+}
+
+/// Only looks for the files, because they may be sealed. The check of the seal opens those.
+fn own_keys(tls: &TlsConfig) -> Result<(), Error> {
+    for path in [&tls.folder.join(NODE_KEY), &tls.key] {
+        if path.metadata().map_err(file("read", path))?.len() == 0 {
+            return Err(file("read", path)(std::io::Error::other("it is empty")));
+        }
+    }
+    Ok(())
 }
 
 /// Whether a problem is about a secret that is missing only because systemd is not running the node.

@@ -182,7 +182,8 @@ impl NodeRun<'_> {
         };
         let seal = seal_watch::start(node, &context.readiness, Arc::clone(&clock), &context.metrics.meter());
         let settings = &self.options.settings;
-        let files = file_watch::start(settings, &context.readiness, &context.metrics.meter(), &self.runtimes.tasks());
+        let watched = (&context.readiness, Arc::downgrade(&started.bootstrap.payload_crypto));
+        let files = file_watch::start(settings, watched, &context.metrics.meter(), &self.runtimes.tasks());
         crate::services::load::start(
             services,
             &context.readiness,

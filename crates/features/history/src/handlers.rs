@@ -161,8 +161,22 @@ impl Handlers {
                 }
             }
         });
-        let mut query =
-            ExplainQuery { view, bus, runs, id, rule, shows_content: false, texts, other_buses, queue_rights };
+        let may_decrypt = Arc::new({
+            let permit = Arc::clone(&permit);
+            move |key: &bascule_view::EncryptionKey| permit.authorize_message_key(key).is_ok()
+        });
+        let mut query = ExplainQuery {
+            view,
+            bus,
+            runs,
+            id,
+            rule,
+            shows_content: false,
+            texts,
+            other_buses,
+            queue_rights,
+            may_decrypt,
+        };
         // The first check keeps a denial out of the audit record. The last records that the event was shown.
         query.shows_content = permit.may_read_events(Operation::GetEvent, &arn)
             && self.may_read_run(&permit, &query).await?

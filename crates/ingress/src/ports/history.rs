@@ -8,7 +8,7 @@ use bascule_model::ambient::PortFuture;
 use bascule_model::id::EventId;
 use bascule_model::time::Millis;
 use bascule_routing::event_text::TextPermit;
-use bascule_view::{Bus, View};
+use bascule_view::{Bus, EncryptionKey, View};
 
 /// An event to explain, and what the caller may learn about it.
 #[derive(Clone)]
@@ -31,6 +31,8 @@ pub struct ExplainQuery {
     pub other_buses: Vec<Arc<Bus>>,
     /// Decides about the account's queue with this name.
     pub queue_rights: Arc<dyn Fn(&str) -> QueueRights + Send + Sync>,
+    /// Whether the caller is not denied the key that a message came with.
+    pub may_decrypt: Arc<dyn Fn(&EncryptionKey) -> bool + Send + Sync>,
 }
 
 /// What the caller may learn about an event's message in a queue.

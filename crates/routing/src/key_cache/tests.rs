@@ -70,7 +70,8 @@ async fn a_key_outlasts_an_outage_only_until_its_time_limit() {
     assert_eq!(it.get(100, down()).await, (true, false, 2));
     assert_eq!(it.get(97, down()).await, (true, false, 3));
     assert_eq!(it.get(1, down()).await, (false, false, 3));
-    assert_eq!(it.cache.expire(|_| LIMIT_MS), 1);
+    it.cache.expire(|_| Some(LIMIT_MS));
+    assert_eq!(it.cache.failing().len(), 1);
     assert_eq!(it.get(3, None).await, (false, false, 4));
     assert_eq!(it.get(3, None).await, (true, false, 4));
 }
@@ -88,7 +89,24 @@ async fn an_unused_key_is_erased() {
     it.get(0, None).await;
     for (pause_ms, kept) in [(0, 1), (LIMIT_MS, 0)] {
         sleep(Duration::from_millis(pause_ms)).await;
-        it.cache.expire(|_| LIMIT_MS);
+        it.cache.expire(|_| Some(LIMIT_MS));
         assert_eq!(it.cache.entries.lock().len(), kept);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failure_is_reported_until_a_fetch_succeeds_or_the_key_is_disabled() {
+    for is_disabled in [false, true] {
+        let it = Fixture::new();
+        it.get(0, Some(StoreError::Refused("retired".to_owned()))).await;
+        sleep(Duration::from_millis(LIMIT_MS)).await;
+        it.cache.expire(|_| Some(LIMIT_MS));
+        assert_eq!(it.cache.failing().len(), 1);
+        if is_disabled {
+            it.cache.expire(|_| None);
+        } else {
+            assert!(it.get(0, None).await.0);
+        }
+        assert!(it.cache.failing().is_empty());
     }
 }

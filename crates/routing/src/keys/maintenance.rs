@@ -33,6 +33,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The pause after an automatic rotation failed. It is long, because each attempt can leave a key at the provider.
 const VERSION_RETRY_PAUSE: Duration = Duration::from_secs(600);
+/// The pause between two retries of the data keys that their provider failed to unwrap.
+const UNWRAP_RETRY_PAUSE: Duration = Duration::from_secs(10);
 /// The most keys of one account that a round destroys, so that the next round soon finds those of other accounts.
 const DESTRUCTION_LIMIT_STEPS: usize = 32;
 /// How often the ages of data keys are checked: every six hours.
@@ -57,6 +59,7 @@ impl KeyMaintenance {
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
         tokio::select! {
             () = self.watch_cache() => {}
+            () = Box::pin(self.retry_failing_keys()) => {}
             () = Box::pin(self.rotate_keys()) => {}
             () = Box::pin(self.add_due_versions()) => {}
             () = Box::pin(self.destroy_keys()) => {}
@@ -66,7 +69,8 @@ impl KeyMaintenance {
 
     async fn watch_cache(&self) {
         let gauge = |name: &'static str, text: &'static str| self.meter.u64_gauge(name).with_description(text).build();
-        let failing = gauge("bascule.data_keys.failing", "Data keys that their provider recently failed to unwrap.");
+        let failing =
+            gauge("bascule.data_keys.failing", "Data keys that their provider failed to unwrap at the last try.");
         let due = gauge("bascule.data_keys.due", "Data keys that are waiting to be rotated.");
         let destroying = gauge("bascule.encryption_keys.destroying", "Keys whose destruction is not confirmed yet.");
         let mut counted = None;
@@ -79,6 +83,13 @@ impl KeyMaintenance {
                 destroying.record(count as u64, &[]);
             }
             sleep(INTERVAL).await;
+        }
+    }
+
+    async fn retry_failing_keys(&self) {
+        loop {
+            sleep(UNWRAP_RETRY_PAUSE).await;
+            self.crypto.customer_keys().retry_failing(&self.views.current()).await;
         }
     }
 

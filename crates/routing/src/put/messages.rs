@@ -2,6 +2,7 @@
 
 use bascule_authz::permit::Permit;
 use bascule_keyring::context::RecordKind;
+use bascule_keyring::secret::KeyId;
 use bascule_model::id::{self, DeliveryId, EventId};
 use bascule_model::name::AccountId;
 use bascule_model::order::DEDUPLICATION_DEFAULT_SECONDS;
@@ -48,6 +49,24 @@ impl EventPublisher {
         Ok(NewMessage { delay_s, ..self.message(view, queue, payload, (self.new_event_id()?, None)).await? })
     }
 
+    /// Like [`Self::new_message`], for one that replaces a message under the data key `old`. If the queue has no key of
+    /// its own, the message stays under its customer-managed key, so that a retry does not change who can read it.
+    ///
+    /// # Errors
+    /// Fails if the key is unavailable.
+    pub async fn moved_message(
+        &self,
+        view: &View,
+        queue: &Queue,
+        payload: &Payload,
+        old: Option<KeyId>,
+    ) -> Result<NewMessage, EntryError> {
+        let is_of_account = |id: &KeyId| view.keys.wrapping_key(*id).is_some_and(|key| key.account == queue.account);
+        let kept = old.filter(|id| view.keys.key_of(queue.uid).is_none() && is_of_account(id));
+        let key = kept.or_else(|| view.message_key(queue, None));
+        self.message_under(view, (queue, key), payload, (self.new_event_id()?, None)).await
+    }
+
     /// Encrypts a message that gets the queue's delay. `bus` is the one that delivers it.
     ///
     /// # Errors
@@ -59,7 +78,16 @@ impl EventPublisher {
         payload: &Payload,
         (id, bus): (EventId, Option<&Bus>),
     ) -> Result<NewMessage, EntryError> {
-        let key = view.message_key(queue, bus);
+        self.message_under(view, (queue, view.message_key(queue, bus)), payload, (id, bus)).await
+    }
+
+    async fn message_under(
+        &self,
+        view: &View,
+        (queue, key): (&Queue, Option<KeyId>),
+        payload: &Payload,
+        (id, bus): (EventId, Option<&Bus>),
+    ) -> Result<NewMessage, EntryError> {
         let binding = FrameBinding { bus: queue.uid, event: id, kind: RecordKind::Message, stamp_hash: [0; 16] };
         let frame = self.crypto.encrypt(view, key.ok_or(PayloadCryptoError::NoKey)?, binding, payload).await?;
         let mut message =

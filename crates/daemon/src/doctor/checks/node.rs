@@ -170,7 +170,11 @@ fn local_keys(problem: &Observation<Option<String>>) -> CheckResult {
     const CHECK: Check = Check::LocalKeys;
     match problem {
         Ok(None) => CheckResult::ok(CHECK, "no file of a local customer-managed key is missing"),
-        Ok(Some(problem)) => CheckResult::fail(CHECK, format!("this node {problem}"), "restore the file"),
+        Ok(Some(problem)) => CheckResult::fail(
+            CHECK,
+            format!("this node {problem}"),
+            "restore the file, or repair the key at its provider",
+        ),
         Err(why) => CheckResult::skipped(CHECK, why),
     }
 }

@@ -140,6 +140,7 @@ impl Case {
             texts: None,
             other_buses,
             queue_rights: Arc::new(|_| QueueRights::default()),
+            may_decrypt: Arc::new(|_| true),
         };
         Facts { query, records, coverage, content, live: BTreeMap::from([((0, 0, TARGET.0), live)]) }
     }

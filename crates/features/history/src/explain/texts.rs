@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bascule_ingress::ports::history::ExplainQuery;
 use bascule_model::uid::Uid;
-use bascule_routing::event_text::{self, ERROR_MESSAGE, TextReader, TextSource};
+use bascule_routing::event_text::{self, ERROR_MESSAGE, EventText, TextReader, TextSource};
 
 use super::live::{Leader, Live};
 use crate::query::History;
@@ -41,7 +41,7 @@ pub(super) async fn read_deliveries(reader: &mut TextReader<'_>, record: &mut Ev
 
 /// A queue has rights of its own, which decide who sees its consumers and their errors.
 pub(super) async fn read_messages(history: &History, query: &ExplainQuery, record: &mut EventRecord) {
-    let mut known = BTreeMap::new();
+    let (mut known, mut keys) = (BTreeMap::new(), BTreeMap::new());
     for MessageRecord { step, .. } in &mut record.messages {
         let of_queue =
             || query.view.queue_by_uid(Uid(step.queue)).map(|queue| (query.queue_rights)(queue.settings.name.as_str()));
@@ -49,7 +49,13 @@ pub(super) async fn read_messages(history: &History, query: &ExplainQuery, recor
         if !rights.sees_consumers {
             step.consumer.clear();
         }
-        let permit = query.texts.filter(|_| rights.sees_errors && query.shows_content);
+        // A message keeps its key when it moves, so the rights on its present queue do not cover that key.
+        let mut guards =
+            EventText::of_stored(&step.error).key().into_iter().flat_map(|id| query.view.keys.guards_of_data_key(id));
+        let sees_error = rights.sees_errors
+            && query.shows_content
+            && guards.all(|key| *keys.entry(key.uid).or_insert_with(|| (query.may_decrypt)(key)));
+        let permit = query.texts.filter(|_| sees_error);
         let permit = permit.map(|permit| permit.for_errors_of_message(Uid(step.error_owner)));
         step.error = history.text_reader(&query.view, permit).read(&step.error, TextSource::default()).await;
     }

@@ -12,7 +12,7 @@ use bascule_authz::permit::Permit;
 use bascule_delivery::context::DeliveryContext;
 use bascule_model::arn::Arn;
 use bascule_model::uid::{GroupId, Uid};
-use bascule_routing::event_text::{TextPermit, TextReader};
+use bascule_routing::event_text::{TextPermit, TextReader, key_of};
 use bascule_routing::move_tasks::{RATE_LIMIT_PER_SECOND, message_keys};
 use bascule_routing::payload_crypto::FrameBinding;
 use bascule_routing::put::fifo_group;
@@ -158,7 +158,8 @@ impl Round<'_> {
         let queue = self.destination(task, &received.message).ok_or(Obstacle::Skip(NO_SOURCE))?;
         let permit = self.permit(task, queue, &received.message)?;
         let payload = self.payload(&received.message).await?;
-        let message = put.new_message(self.view, queue, &payload, queue.delay_s).await.map_err(wait)?;
+        let message =
+            put.moved_message(self.view, queue, &payload, key_of(received.message.frame())).await.map_err(wait)?;
         // Held until the message is stored.
         let _reservation = if queue.has_limit() {
             let sources = SizeSources { tables: None, leaders: self.leaders, propose: &**propose, clock: &**clock };

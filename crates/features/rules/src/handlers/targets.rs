@@ -35,7 +35,7 @@ use bascule_statemachine::codec::control::{self, Kind};
 use bascule_statemachine::level::Feature;
 use bascule_targets::kind::{RuleLocation, TargetKind};
 use bascule_targets::{kinds, route};
-use bascule_view::{Rule, View};
+use bascule_view::{Lane, Rule, View};
 
 use crate::Handlers;
 use crate::handlers::bus_loops::LoopSearch;
@@ -130,6 +130,14 @@ impl TargetRule<'_> {
         target.route = route.unwrap_or(Route::Recorded);
         target.put_by = self.caller.filter(|_| view.has(Feature::DenyEverywhere));
         let is_guest = self.caller.is_some_and(|caller| Some(caller) != self.arn.account());
+        // Otherwise the bus's owner would lift what it has denied a subscriber by changing, say, the target's retries.
+        let is_same = |Lane { target: old, .. }: &Lane| {
+            (&old.arn, &old.role, &old.dead_letter) == (&target.arn, &target.role, &target.dead_letter)
+        };
+        let old = self.stored.and_then(|rule| rule.targets.get(target.id.as_str())).filter(|lane| is_same(lane));
+        if let Some(lane) = old.filter(|_| !is_guest && target.put_by.is_some()) {
+            target.put_by = Some(target_authz::acting_account(view, lane));
+        }
         if target.route.connection().is_some() && is_guest {
             let message = "only the account that owns the bus can add a target that uses one of its connections";
             return Err(Refusal::new(Reason::AccessDenied, message));
