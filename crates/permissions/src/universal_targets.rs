@@ -175,9 +175,18 @@ fn queue_arn(url: &str, scope: &Scope) -> Result<String, Fault> {
     let [_, "", host, account, name] = url.split('/').collect::<Vec<_>>()[..] else {
         return Err(invalid("`QueueUrl` must be `https://HOST/ACCOUNT/QUEUE`".to_owned()));
     };
-    let region = host.strip_prefix("sqs.").and_then(|rest| rest.split_once(".amazonaws.com"));
-    let region = region.map_or(scope.region(), |(region, _)| region);
+    let region = region_of(host).unwrap_or(scope.region());
     Ok(format!("arn:{}:sqs:{region}:{account}:{name}", scope.partition()))
+}
+
+/// Reads the forms of <https://docs.aws.amazon.com/general/latest/gr/sqs-service.html>, and those of VPC endpoints.
+fn region_of(host: &str) -> Option<&str> {
+    let (own, _) = host.split_once(".amazonaws.com").or_else(|| host.split_once(".api.aws"))?;
+    match own.split('.').collect::<Vec<_>>()[..] {
+        ["queue"] => Some("us-east-1"),
+        ["sqs" | "sqs-fips", region] | [region, "queue"] | [_, "sqs" | "sqs-fips", region, "vpce"] => Some(region),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
@@ -194,6 +203,21 @@ mod tests {
                 .map(|it| format!("{} {} {:?}", it.target.arn, it.target.input, it.attributes.keys()))
                 .unwrap_or_default(),
             Err(fault) => fault.to_string(),
+        }
+    }
+
+    #[test]
+    fn every_host_of_amazon_sqs_names_its_region() {
+        for (host, expected) in [
+            ("sqs.cn-north-1.amazonaws.com.cn", Some("cn-north-1")),
+            ("us-west-2.queue.amazonaws.com", Some("us-west-2")),
+            ("queue.amazonaws.com", Some("us-east-1")),
+            ("sqs.us-west-2.api.aws", Some("us-west-2")),
+            ("sqs-fips.us-west-2.amazonaws.com", Some("us-west-2")),
+            ("vpce-1-a.sqs.us-west-2.vpce.amazonaws.com", Some("us-west-2")),
+            ("sqs.us-west-2.example.com", None),
+        ] {
+            assert_eq!(region_of(host), expected, "{host}");
         }
     }
 

@@ -29,6 +29,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) sent_back_ms: Option<u64>,
     pub(crate) is_full: bool,
     pub(crate) is_dead_letter_queue: bool,
+    /// Whether its redrive policy names a queue that does not exist.
+    pub(crate) lacks_dead_letter_queue: bool,
     pub(crate) has_key_problem: bool,
     pub(crate) consumers: &'a [Report],
     /// Whether every node has reported its consumers.
@@ -77,7 +79,7 @@ impl Facts<'_> {
     /// Adds what is no fault of the queue, but may explain a missing message.
     fn no_problem(&self) -> Finding {
         let mut summary = "No problem was found.".to_owned();
-        if let Some(redrive) = &self.settings.redrive {
+        if let Some(redrive) = self.settings.redrive.as_ref().filter(|_| !self.lacks_dead_letter_queue) {
             summary += &format!(" Any failed messages are in `{}`, which has its own status.", redrive.to.resource());
         }
         let deleting = self.consumers.iter().filter(|it| it.deleted.since_ms.is_some_and(|ms| ms < RECENT_MS));
@@ -138,6 +140,10 @@ impl Facts<'_> {
     fn what_becomes_of_failures(&self) -> String {
         let blocks = if self.is_fifo() { "Such a message holds back all later messages of its group. " } else { "" };
         match &self.settings.redrive {
+            Some(it) if self.lacks_dead_letter_queue => format!(
+                "{blocks}The dead-letter queue `{}` does not exist, so such a message comes again until it expires.",
+                it.to.resource()
+            ),
             Some(it) => format!("{blocks}After {} receives, a message moves to `{}`.", it.after, it.to.resource()),
             None => {
                 format!("{blocks}The queue has no dead-letter queue, so such a message comes again until it expires.")
@@ -337,6 +343,7 @@ mod tests {
             sent_back_ms: None,
             is_full: false,
             is_dead_letter_queue: false,
+            lacks_dead_letter_queue: false,
             has_key_problem: false,
             consumers: &[],
             is_complete: true,
@@ -370,6 +377,17 @@ mod tests {
             let settings = Queue::new(QueueName::parse(name).unwrap());
             let (_, summary, _) = Facts { consumers: &consumers, ..waiting(&settings) }.finding();
             assert!(summary.contains(expected), "{summary}");
+        }
+    }
+
+    #[test]
+    fn a_missing_dead_letter_queue_is_named() {
+        let mut settings = Queue::new(QueueName::parse("jobs").unwrap());
+        let to = bascule_model::arn::Arn::parse("Arn", "arn:aws:sqs:us-east-1:000000000000:failed").unwrap();
+        settings.redrive = Some(bascule_model::queue::Redrive { to, after: 2 });
+        for (lacks_dead_letter_queue, expected) in [(false, "moves to `failed`"), (true, "`failed` does not exist")] {
+            let text = Facts { lacks_dead_letter_queue, ..waiting(&settings) }.what_becomes_of_failures();
+            assert!(text.contains(expected), "{text}");
         }
     }
 

@@ -28,7 +28,8 @@ fn cells(record: &AuditRecord, format: OutputFormat) -> io::Result<Vec<String>> 
     let text = |path: &str| fields.pointer(path).and_then(Value::as_str);
     let arn = |path: &str| text(path).and_then(|arn| if is_wide { Some(arn) } else { arn.splitn(6, ':').last() });
     let extra = &fields["additionalEventData"];
-    let result = text("/errorCode").unwrap_or(if extra["pending"] == true { "PENDING" } else { "OK" });
+    let done = if fields["requestParameters"]["validateOnly"] == true { "OK (dry run)" } else { "OK" };
+    let result = text("/errorCode").unwrap_or(if extra["pending"] == true { "PENDING" } else { done });
     let summary = extra["count"].as_u64().map(|count| format!("{result} ({count} calls)"));
     // Without its region, another region's role would look like the local one of the same name.
     let is_foreign = text("/userIdentity/type") == Some("LinkedRegion");
@@ -99,6 +100,15 @@ mod tests {
     use clap::ValueEnum;
 
     use super::*;
+
+    #[test]
+    fn a_dry_run_is_not_shown_as_a_change() {
+        for (is_dry_run, shown) in [(false, "OK"), (true, "OK (dry run)")] {
+            let cloud_trail_event = serde_json::json!({"requestParameters": {"validateOnly": is_dry_run}}).to_string();
+            let record = AuditRecord { cloud_trail_event, ..AuditRecord::default() };
+            assert_eq!(cells(&record, OutputFormat::Table).unwrap()[4], shown);
+        }
+    }
 
     #[test]
     fn a_caller_from_another_region_is_shown_with_its_region() {

@@ -124,6 +124,7 @@ impl Survey<'_> {
             sent_back_ms: self.sent_back_ms(queue),
             is_full: has_no_room(count, settings.max_messages) || has_no_room(bytes, settings.max_bytes),
             is_dead_letter_queue: sources.is_some(),
+            lacks_dead_letter_queue: settings.redrive.as_ref().is_some_and(|it| self.view.queue_of(&it.to).is_none()),
             has_key_problem: check_key(self.view, queue.uid).is_err()
                 || self.answers.about(at).any(|it| it.has_key_failure),
             consumers: &consumers,
