@@ -393,8 +393,8 @@ pub enum Noun {
     /// endpoint, account or bus, changes or removes the pattern, raises the rate, or shortens how long events wait.
     ///
     /// Validation: the step deletes a validator that rejects or quarantines, sets one to `OFF` or `WARN`, or adds such
-    /// a validator to others. Or it deletes a schema, drops a compatibility requirement, or adds a pinned version while
-    /// a validator follows the newest.
+    /// a validator to others, or moves one to other events. Or it deletes a schema, drops a compatibility
+    /// requirement, or adds a pinned version while a validator follows the newest.
     ///
     /// Stored data: the step shortens a retention, or removes a dead-letter queue or a deletion protection. Or it
     /// deletes a queue, bus, archive, log group or schedule group.

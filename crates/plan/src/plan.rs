@@ -11,6 +11,7 @@ use bascule_cli_io::error::Error;
 
 use crate::catalog::RESOURCE_TYPES;
 use crate::catalog::pipes::PIPE;
+use crate::catalog::schedules::SCHEDULE;
 use crate::document::{BusDocument, ConnectionDocument, QueueDocument, RuleDocument};
 use crate::generic::Definition;
 use crate::message::FileMessage;
@@ -252,7 +253,7 @@ fn check_mutable(
     }
 }
 
-/// Adds the steps for queues, buses, connections, API destinations, rules, targets and pipes.
+/// Adds the steps for queues, buses, connections, API destinations, rules, targets, schedules and pipes.
 fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: PlanOptions) -> Result<(), Error> {
     for queue in in_redrive_order(&wanted.queues) {
         let before = live.queues.get(&queue.name).cloned();
@@ -278,8 +279,8 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         }
         push_step(steps, changes, StepResource::Connection(connection.clone()));
     }
-    // A pipe reads at once, and its bus would drop the records until the rules and targets exist.
-    let mut pipes = Vec::new();
+    // A pipe or a schedule can send at once, and its bus would drop the events until the rules and targets exist.
+    let mut senders = Vec::new();
     for it in RESOURCE_TYPES.iter().flat_map(|kind| wanted.generic.of(kind)) {
         let mut changes = changed_fields(live.generic.find(it).map(Definition::comparable).as_ref(), &it.comparable());
         check_mutable(it.kind.noun, &it.name, &changes, |key| it.kind.can_change(key))?;
@@ -292,12 +293,16 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
         if let Some(changes) = changes.as_mut().filter(|_| renews) {
             changes.extend(it.secrets.iter().map(|(key, _)| (*key).to_owned()));
         }
-        push_step(if *it.kind == PIPE { &mut pipes } else { &mut *steps }, changes, StepResource::Generic(it.clone()));
+        let sends = *it.kind == PIPE || *it.kind == SCHEDULE;
+        push_step(if sends { &mut senders } else { &mut *steps }, changes, StepResource::Generic(it.clone()));
     }
+    // A new rule can take over events from a changed one, and must be complete before that one lets them go.
+    let mut of_old_rules = Vec::new();
     for bus in wanted.buses.values() {
         let before = live.buses.get(&bus.name);
         for rule in &bus.rules {
             let before = before.and_then(|bus| bus.rules.iter().find(|it| it.name == rule.name));
+            let steps = if before.is_some() { &mut of_old_rules } else { &mut *steps };
             let alone = before.map(RuleDocument::without_targets);
             let thing = StepResource::Rule(bus.name.clone(), rule.without_targets());
             push_step(steps, changed_fields(alone.as_ref(), &rule.without_targets()), thing);
@@ -308,7 +313,7 @@ fn resources(steps: &mut Vec<ApplyStep>, wanted: &Setup, live: &Setup, options: 
             }
         }
     }
-    steps.append(&mut pipes);
+    steps.extend(of_old_rules.into_iter().chain(senders));
     Ok(())
 }
 

@@ -162,6 +162,15 @@ pub fn is_used(setup: &Setup, home: Option<&Scope>, arn: &str) -> bool {
     used.is_none() || references(setup).into_iter().any(|it| named(home, it) == used)
 }
 
+/// Whether the ARN is that of a queue or bus which will not exist. `wanted` must come from [`resolve`].
+pub fn stays_missing(wanted: &Setup, home: Option<&Scope>, arn: &str) -> bool {
+    named(home, arn).is_some_and(|(kind, name)| match kind {
+        "queue" => !wanted.queues.contains_key(&name),
+        BUS => !wanted.buses.contains_key(&name),
+        _ => false,
+    })
+}
+
 /// Copies a resource from the cluster if the folder lacks it. Returns whether it did.
 fn keep(wanted: &mut Setup, live: &Setup, (kind, name): &Named) -> bool {
     fn copy<T: Clone>(to: Option<&mut BTreeMap<String, T>>, from: Option<&BTreeMap<String, T>>, name: &str) -> bool {
@@ -192,11 +201,7 @@ fn keep(wanted: &mut Setup, live: &Setup, (kind, name): &Named) -> bool {
 /// because the same plan may create them. `wanted` must come from [`resolve`].
 pub fn warnings(step: &ApplyStep, wanted: &Setup, home: Option<&Scope>) -> Vec<String> {
     let missing = |arn: &str, then: &str| {
-        let (kind, name) = named(home, arn).filter(|(kind, name)| match *kind {
-            "queue" => !wanted.queues.contains_key(name),
-            BUS => !wanted.buses.contains_key(name),
-            _ => false,
-        })?;
+        let (kind, name) = named(home, arn).filter(|_| stays_missing(wanted, home, arn))?;
         Some(format!("{kind} `{name}` is neither in the folder nor in the cluster: {then} until it is created"))
     };
     // Only a claim that names the service wins over a built-in resource.
@@ -279,6 +284,24 @@ Roles:
         ] {
             assert_eq!(steps(&folder), expected, "{folder}");
         }
+    }
+
+    #[test]
+    fn a_new_rule_is_complete_before_another_is_narrowed_and_schedules_come_last() {
+        let rule = |name: &str| {
+            format!("{{Name: {name}, EventPattern: {{source: [{name}]}}, Targets: [{{Id: t, Arn: 'SQS:q'}}]}}")
+        };
+        let folder = format!(
+            "EventBus: {{Name: b, ReferenceOnly: true, Rules: [{}, {}]}}\n\
+             Schedules: [{{Name: s, GroupName: default, ScheduleExpression: 'rate(1 day)', Target: {{Arn: 'EVENTS:event-bus/b'}}}}]",
+            rule("theirs"),
+            rule("z")
+        );
+        let found = steps(&folder);
+        assert!(
+            found.starts_with("Create b/z; Create b/z/t; Update b/theirs EventPattern; Create default/s"),
+            "{found}"
+        );
     }
 
     #[test]

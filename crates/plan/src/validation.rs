@@ -26,30 +26,46 @@ use crate::resource_type::warning;
 use crate::secret::Secrets;
 use crate::step::{ApplyMode, DISCARDS_DATA, execute};
 
-/// Returns the result and the warnings of each step.
+/// Where the secrets of the steps come from.
+pub enum SecretSource<'a> {
+    /// They are looked for, step by step.
+    Environment(&'a EnvLookup, &'a mut Inputs),
+    /// They have been read, perhaps from a stream that cannot be read again.
+    Found(&'a Secrets),
+}
+
+/// Returns the result and the warnings of each step, and marks those that discard events as weakening protection.
 ///
 /// # Errors
 /// Fails if a call fails for another reason than a refusal.
 pub async fn validate(
-    steps: &[ApplyStep],
+    steps: &mut [ApplyStep],
     (wanted, live): (&Setup, &Setup),
     caller: &str,
     cluster: &mut ApplyContext,
-    variable: &EnvLookup,
-    inputs: &mut Inputs,
+    mut source: SecretSource<'_>,
 ) -> Result<(Vec<StepResult>, Vec<Vec<String>>), Error> {
     cluster.record_planned_policies(steps)?;
     let quotas = quotas(steps, live, &cluster.client).await?;
     let mut forecast = Forecast::new(wanted, live, cluster.home.clone(), caller, quotas);
     let (mut results, mut all_warnings) = (Vec::new(), Vec::new());
+    let count = steps.len();
     for step in steps {
         let mut warnings = references::warnings(step, wanted, cluster.home.as_ref());
-        let alone = std::slice::from_ref(step);
-        let (secrets, unusable) = match Secrets::find(alone, &**variable, inputs) {
-            Ok(secrets) => (secrets, None),
-            Err(error) => (Secrets::stand_ins(step), Some(error)),
+        let alone = std::slice::from_ref(&*step);
+        let own;
+        let mut unusable = None;
+        let secrets = match &mut source {
+            SecretSource::Found(secrets) => *secrets,
+            SecretSource::Environment(variable, inputs) => {
+                own = Secrets::find(alone, &***variable, inputs).unwrap_or_else(|error| {
+                    unusable = Some(error);
+                    Secrets::stand_ins(step)
+                });
+                &own
+            }
         };
-        let (result, told) = validate_step(step, &forecast, &secrets, cluster).await?;
+        let (result, told) = validate_step(step, &forecast, secrets, cluster).await?;
         results.push(match (result, unusable) {
             (result @ StepResult::Refused(_), _) | (result, None) => result,
             // A plan is often made where the secrets are not available.
@@ -60,14 +76,21 @@ pub async fn validate(
             }
             (_, Some(error)) => StepResult::Refused(error_summary(&error)),
         });
+        if step.weakens.is_empty() && told.iter().any(|it| it.warning_code == DISCARDS_DATA) {
+            step.weakens.push("discards stored events".to_owned());
+        }
         // Earlier steps may resolve these warnings, but none changes a user that the plan does not know.
         let lasting = told.into_iter().filter(|it| match Reason::from_name(&it.warning_code) {
-            Some(Reason::ResourceNotFound) => false,
+            // Other steps have the warnings of `references`.
+            Some(Reason::ResourceNotFound) => {
+                matches!(step.thing, StepResource::Generic(_))
+                    && references::stays_missing(wanted, cluster.home.as_ref(), &it.resource_arn)
+            }
             Some(Reason::ResourceInUse) => !references::is_used(live, cluster.home.as_ref(), &it.resource_arn),
             _ => true,
         });
         warnings.extend(lasting.map(|it| it.warning_message));
-        if forecast.changes_own_rights(step) && steps.len() > results.len() {
+        if forecast.changes_own_rights(step) && count > results.len() {
             warnings.push("this may change your own permissions, so the later steps may be denied".to_owned());
         }
         all_warnings.push(warnings);

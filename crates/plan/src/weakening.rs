@@ -159,6 +159,10 @@ impl Review<'_> {
                 ));
             }
         }
+        let is_moved = |key: &str| old.text(key) != new.text(key) && new.text(key) != "*";
+        if *old.kind == VALIDATOR && !passes_invalid_events(old) && (is_moved("Source") || is_moved("DetailType")) {
+            self.add("no longer validates all events that it validated");
+        }
         for key in ["KmsKeyIdentifier", "KmsKeyId"] {
             self.replaced("encryption key", old.text(key), new.text(key));
         }

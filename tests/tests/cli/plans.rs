@@ -148,6 +148,22 @@ fn plan_agrees_with_apply_about_unique_settings_and_references() -> Outcome {
 }
 
 #[test]
+fn a_plan_counts_a_dropped_backlog_and_a_refused_one_takes_no_route_away() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let rule = "Rules: [{Name: r, $PATTERN, Targets: [{Id: t, Arn: 'SQS:q'}]}]";
+    let folder = format!("Queues: [{{Name: q}}]\nEventBus: {{Name: b, {rule}}}");
+    let archive = "Archives: [{ArchiveName: a, EventSourceArn: 'EVENTS:event-bus/b', EventPattern: {step: [end]}}]";
+    write_folder(&daemon, &format!("{folder}\n{archive}"))?;
+    contains(&sh(&daemon, "bascule apply d", 0)?, "warning: archive `a`")?;
+    sh(&daemon, "bascule target pause --bus b --rule r --id t", 0)?;
+    sh(&daemon, "bascule event put --bus b --source a --detail-type t --detail {}", 0)?;
+    write_folder(&daemon, &folder.replace("Id: t", "Id: u"))?;
+    contains(&sh(&daemon, "bascule plan d --prune", 0)?, "steps that weaken protection: 1")?;
+    write_folder(&daemon, "Queues: []")?;
+    contains(&sh(&daemon, "bascule apply d --prune", 3)?, "0 of 4 steps done")
+}
+
+#[test]
 fn a_prune_keeps_what_pipes_and_reminders_outside_the_folder_use() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     for line in [

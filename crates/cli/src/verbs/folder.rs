@@ -8,19 +8,21 @@ use std::path::PathBuf;
 
 use clap::Args;
 
+use bascule_api::reasons::Reason;
 use bascule_api::v1::Warning;
 use bascule_cli_io::client::ApiClient;
 use bascule_cli_io::error::Error;
 use bascule_cli_io::explain::{Exit, explain};
 use bascule_cli_io::inputs::{self, pattern};
 use bascule_cli_io::output::escape_controls;
+use bascule_plan::cluster::ApplyContext;
 use bascule_plan::current::{self, CurrentSetup};
 use bascule_plan::listing::Listing;
 use bascule_plan::output::{StepResult, add_long_refusals, exported, steps};
 use bascule_plan::plan::{ApplyPlan as Steps, ApplyStep, PlanOptions, StepAction, StepResource, plan};
 use bascule_plan::secret::Secrets;
 use bascule_plan::step::{ApplyMode, execute};
-use bascule_plan::validation::{error_summary, validate};
+use bascule_plan::validation::{SecretSource, error_summary, validate};
 use bascule_plan::{OverwriteMode, Setup, pins, references, report, weakening};
 
 use crate::verbs::{CliContext, CliOutcome, streaming};
@@ -152,11 +154,11 @@ async fn dry_run(given: &PlanArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
     // Read the folder first, so that its errors are reported even without a cluster.
     let (wanted, listing) = Setup::read(&inputs::expand_home(&given.given.dir))?;
     let client = ctx.connector.connect().await?;
-    let (plan, wanted, CurrentSetup { setup, mut cluster, caller, .. }) =
+    let (mut plan, wanted, CurrentSetup { setup, mut cluster, caller, .. }) =
         given.given.steps(wanted, &listing, client).await?;
     let caller = caller.map(|caller| caller.arn).unwrap_or_default();
-    let (statuses, warnings) =
-        validate(&plan.steps, (&wanted, &setup), &caller, &mut cluster, &ctx.variable, &mut ctx.inputs).await?;
+    let secrets = SecretSource::Environment(&ctx.variable, &mut ctx.inputs);
+    let (statuses, warnings) = validate(&mut plan.steps, (&wanted, &setup), &caller, &mut cluster, secrets).await?;
     let is_refused = statuses.iter().any(|status| matches!(status, StepResult::Refused(_)));
     let exit = if is_refused { Exit::Refused } else { Exit::Done };
     let mut outcome = CliOutcome { exit, ..report_steps(&plan, &statuses, warnings, &listing) };
@@ -172,8 +174,22 @@ async fn dry_run(given: &PlanArgs, ctx: &mut CliContext) -> Result<CliOutcome, E
 pub async fn apply(apply: Apply, ctx: &mut CliContext) -> Result<CliOutcome, Error> {
     let (wanted, listing) = Setup::read(&inputs::expand_home(&apply.given.dir))?;
     let client = ctx.connector.connect().await?;
-    let (plan, _, CurrentSetup { mut cluster, .. }) = apply.given.steps(wanted, &listing, client).await?;
+    let (mut plan, wanted, CurrentSetup { setup, mut cluster, caller, .. }) =
+        apply.given.steps(wanted, &listing, client).await?;
     let secrets = Secrets::find(&plan.steps, &*ctx.variable, &mut ctx.inputs)?;
+    if loses_events_if_interrupted(&plan) {
+        let caller = caller.map(|caller| caller.arn).unwrap_or_default();
+        let checked =
+            validate(&mut plan.steps, (&wanted, &setup), &caller, &mut cluster, SecretSource::Found(&secrets));
+        let (results, _) = Box::pin(checked).await?;
+        cluster.planned.clear();
+        if let Some((at, error)) = Box::pin(first_sure_refusal(&plan, results, &secrets, &mut cluster)).await {
+            let mut statuses = vec![StepResult::NotDone; plan.steps.len()];
+            statuses[at] = StepResult::Refused(error_summary(&error));
+            let report = report_steps(&plan, &statuses, Vec::new(), &listing);
+            return Ok(CliOutcome { exit: Exit::Refused, stop_error: Some(error), ..report });
+        }
+    }
     let (mut statuses, mut warnings, mut stop_error) = (Vec::new(), Vec::new(), None);
     for (at, step) in plan.steps.iter().enumerate() {
         match execute(step, ApplyMode::Apply, &secrets, &mut cluster).await {
@@ -196,6 +212,40 @@ pub async fn apply(apply: Apply, ctx: &mut CliContext) -> Result<CliOutcome, Err
     Ok(CliOutcome { exit, stop_error, ..report_steps(&plan, &statuses, warnings, &listing) })
 }
 
+/// Returns the first refused step with its error. A denial does not count, because earlier steps can end it, for example
+/// with a tag.
+async fn first_sure_refusal(
+    plan: &Steps,
+    results: Vec<StepResult>,
+    secrets: &Secrets,
+    cluster: &mut ApplyContext,
+) -> Option<(usize, Error)> {
+    for (at, result) in results.into_iter().enumerate() {
+        let StepResult::Refused(message) = result else { continue };
+        match execute(&plan.steps[at], ApplyMode::Validate, secrets, cluster).await {
+            Err(error) if error.reason() == Some(Reason::AccessDenied) => {}
+            Err(error) if error_summary(&error) == message => return Some((at, error)),
+            _ => {
+                return Some((
+                    at,
+                    Error::EntryFailed { cause: None, code: Reason::InvalidState.name().to_owned(), message },
+                ));
+            }
+        }
+    }
+    None
+}
+
+/// Whether a step takes a route away, and a later one could then fail before another route replaces it.
+fn loses_events_if_interrupted(plan: &Steps) -> bool {
+    let takes_route = |step: &ApplyStep| match &step.thing {
+        StepResource::Rule(..) => step.action != StepAction::Create,
+        StepResource::Target(..) => step.action == StepAction::Delete,
+        _ => false,
+    };
+    plan.steps.split_last().is_some_and(|(_, earlier)| earlier.iter().any(takes_route))
+}
+
 /// Reports the steps, with warnings about their patterns and about skipped files.
 fn report_steps(
     plan: &Steps,
@@ -204,10 +254,13 @@ fn report_steps(
     listing: &Listing,
 ) -> CliOutcome {
     for (step, warnings) in plan.steps.iter().zip(&mut warnings) {
-        if let (StepResource::Rule(_, rule), StepAction::Create | StepAction::Update) = (&step.thing, step.action) {
-            let found = rule.event_pattern.iter().flat_map(|text| pattern::warnings(&text.0));
-            warnings.extend(found.map(|it| it.warning_message));
-        }
+        let text = match &step.thing {
+            _ if step.action == StepAction::Delete => "",
+            StepResource::Rule(_, rule) => rule.event_pattern.as_ref().map_or("", |text| &text.0),
+            StepResource::Generic(it) => it.text("EventPattern"),
+            _ => "",
+        };
+        warnings.extend(pattern::warnings(text).into_iter().map(|it| it.warning_message));
     }
     let skipped = listing.skipped.iter().map(|path| Warning {
         warning_code: "FILE_IGNORED".to_owned(),

@@ -322,6 +322,17 @@ impl Converter<'_> {
         Ok(())
     }
 
+    /// Returns the ARN by which the cluster reaches a target, in AWS or in itself.
+    fn target_arn(&mut self, given: String) -> Converted<String> {
+        if self.relocation.is_ambiguous_bus(&given) {
+            return unsupported(format!(
+                "`{given}` is in another AWS region, which has the name of the cluster's. Add this target by hand, or \
+                 give the cluster another region"
+            ));
+        }
+        if self.relocation.stays_in_aws(&given) { Ok(given) } else { self.dependency(&given) }
+    }
+
     /// Rewrites the ARN of something that the current resource needs, and checks that the cluster can have it.
     fn dependency(&mut self, source_arn: &str) -> Converted<String> {
         let text = self.relocation.arn(source_arn);

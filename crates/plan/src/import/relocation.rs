@@ -65,14 +65,28 @@ impl Relocation {
         if text == self.source_region { self.destination.region() } else { text }.to_owned()
     }
 
+    fn is_in_source(&self, arn: &Arn) -> bool {
+        arn.region() == self.source_region && arn.account().is_some_and(|it| it.to_string() == self.source_account)
+    }
+
+    /// Whether this is a bus of the source's account in the AWS region that has the cluster's name. Rewritten, its ARN
+    /// would be that of a bus of the source's own region.
+    pub fn is_ambiguous_bus(&self, text: &str) -> bool {
+        Arn::parse("Arn", text).is_ok_and(|arn| {
+            arn.resource_of("events", "event-bus").is_some()
+                && arn.account().is_some_and(|it| it.to_string() == self.source_account)
+                && arn.region() == self.destination.region()
+                && arn.region() != self.source_region
+        })
+    }
+
     /// Whether an ARN names a kind of target that the cluster reaches in AWS: all but its own queues and buses.
     pub fn stays_in_aws(&self, text: &str) -> bool {
         let Some(arn) = Arn::parse("Arn", text).ok().filter(|arn| arn.scope().is_some()) else { return false };
         match arn.service() {
             "execute-api" | "kinesis" | "lambda" | "sns" | "states" => true,
             "sqs" => {
-                let is_own = arn.region() == self.source_region
-                    && arn.account().is_some_and(|it| it.to_string() == self.source_account);
+                let is_own = self.is_in_source(&arn) || arn.scope().as_ref() == Some(&self.destination);
                 arn.resource().ends_with(".fifo") && !(is_own && self.queues.contains(arn.resource()))
             }
             _ => {
@@ -114,8 +128,38 @@ impl Relocation {
     }
 
     /// Rewrites the ARNs, account IDs and regions in a policy.
-    pub fn policy(&self, policy: &mut Value) {
-        rewrite(policy, &|text| self.arn(&self.account(&self.region(text))));
+    pub fn policy(&self, statement: &mut Value) {
+        rewrite(statement, &|text| self.arn(&self.account(&self.region(text))));
+        // A wildcard for FIFO queues covers the imported ones, and those that stay in AWS.
+        let in_cluster = |text: &str| {
+            let arn = Arn::parse("Arn", text).ok().filter(|arn| self.is_in_source(arn) && arn.service() == "sqs")?;
+            let (home, name) = (&self.destination, arn.resource());
+            name.contains(['*', '?'])
+                .then(|| format!("arn:{}:sqs:{}:{}:{name}", home.partition(), home.region(), home.account()))
+        };
+        for key in ["Resource", "NotResource"] {
+            if let Some(resources) = statement.get_mut(key) {
+                if resources.as_str().and_then(in_cluster).is_some() {
+                    *resources = Value::Array(vec![resources.take()]);
+                }
+                widen(resources, &in_cluster);
+            }
+        }
+    }
+
+    /// Lets a pipe's filter also match the cluster's account and region. The old values stay, because a payload may come
+    /// from a rule or from a producer, and a pipe deletes what does not match.
+    pub fn filter(&self, pattern: &mut Value) {
+        for (field, value) in pattern.as_object_mut().into_iter().flatten() {
+            match field.as_str() {
+                "account" => widen(value, &|text| Some(self.account(text))),
+                "region" | "awsRegion" => widen(value, &|text| Some(self.region(text))),
+                "eventSourceARN" => widen(value, &|text| Some(self.arn(text))),
+                "body" => self.filter(value),
+                "$or" => value.as_array_mut().into_iter().flatten().for_each(|branch| self.filter(branch)),
+                _ => {}
+            }
+        }
     }
 
     /// Rewrites the fields that the cluster sets in an event. All others come from the producer, and stay.
@@ -127,6 +171,17 @@ impl Relocation {
                 "$or" => value.as_array_mut().into_iter().flatten().for_each(|branch| self.pattern(branch)),
                 _ => {}
             }
+        }
+    }
+}
+
+/// Adds to a list what `change` makes of its texts.
+fn widen(list: &mut Value, change: &dyn Fn(&str) -> Option<String>) {
+    let Some(items) = list.as_array_mut() else { return };
+    let changed: Vec<Value> = items.iter().filter_map(|it| change(it.as_str()?)).map(Value::from).collect();
+    for item in changed {
+        if !items.contains(&item) {
+            items.push(item);
         }
     }
 }

@@ -84,6 +84,26 @@ fn a_template_whose_conditions_switch_everything_off_says_so() {
 }
 
 #[test]
+fn a_deny_of_fifo_queues_by_wildcard_also_covers_the_imported_ones() {
+    let deny = "{Effect: Deny, Principal: '*', Action: 'sqs:*', Resource: 'arn:aws:sqs:eu-west-1:111122223333:*.fifo'}";
+    let result =
+        resource("SQS::QueuePolicy", &format!("Queues: [!Ref Fifo], PolicyDocument: {{Statement: [{deny}]}}"), "");
+    check(&result, "arn:aws:sqs:us-east-1:000000000001:*.fifo");
+}
+
+#[test]
+fn the_alias_in_the_globals_of_sam_gets_the_events_and_an_imported_fifo_queue_needs_no_connection() {
+    let events = "Events: {Jobs: {Type: SQS, Properties: {Queue: !GetAtt Fifo.Arn}}}";
+    let function = format!("  It: {{Type: AWS::Serverless::Function, Properties: {{FunctionName: f, {events}}}}}");
+    let result = imported(
+        &[("t.yaml", &format!("{TEMPLATE}{function}\nGlobals: {{Function: {{AutoPublishAlias: live}}}}"))],
+        "",
+    );
+    check(&result, "function:f:live");
+    assert!(!result.contains("aws-000000000001-us-east-1"), "{result}");
+}
+
+#[test]
 fn functions_are_evaluated() {
     for (expression, expected) in [
         ("!Ref Version, null, 5, !Ref AWS::NoValue", r#"["1.10",null,5]"#),

@@ -133,6 +133,7 @@ fn less_validation_is_marked() {
         "QUARANTINE}, {Name: w, EventBusArn: b, Source: s, DetailType: t, Mode: 'OFF'}",
         "invalid events",
     );
+    check("Source: '*', DetailType", "Source: shop, DetailType", "no longer validates");
     check("{Name: v, ", "{Name: renamed, ", "stops its validation");
 }
 

@@ -174,7 +174,7 @@ fn convert_operands(pattern: &mut Value) {
 fn target(converter: &mut Converter<'_>, id: &str, mut properties: Properties, rule_role: &Value) -> Converted<Value> {
     let given = properties.required("Arn")?;
     let stays_in_aws = converter.relocation.stays_in_aws(&given);
-    let arn = if stays_in_aws { given } else { converter.dependency(&given)? };
+    let arn = converter.target_arn(given)?;
     let mut kept = vec!["Input", "InputPath", "InputTransformer", "RetryPolicy", "HttpParameters"];
     if stays_in_aws {
         kept.extend(["SqsParameters", "KinesisParameters"]);

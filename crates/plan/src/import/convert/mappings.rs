@@ -23,7 +23,7 @@ pub(super) fn mapping(converter: &mut Converter<'_>, properties: &mut Properties
         "Source": source,
         "Target": function,
         "DesiredState": is_stopped.then_some("STOPPED"),
-        "FilterCriteria": pipes::filters(properties)?,
+        "FilterCriteria": pipes::filters(converter, properties)?,
         "MaxConcurrency": concurrency(converter, properties)?,
         "WrapRecords": true,
         "TimeoutSeconds": TIMEOUT_LIMIT_SECONDS,

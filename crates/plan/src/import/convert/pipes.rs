@@ -56,7 +56,7 @@ pub(super) fn pipe(converter: &mut Converter<'_>, properties: &mut Properties) -
     enrichment(converter, properties, &mut pipe)?;
     pipe["Tags"] = converter.tags(properties)?;
     let mut parameters = properties.nested("SourceParameters")?.unwrap_or_default();
-    pipe["FilterCriteria"] = filters(&mut parameters)?;
+    pipe["FilterCriteria"] = filters(converter, &mut parameters)?;
     let key = if is_kafka { "SelfManagedKafkaParameters" } else { "SqsQueueParameters" };
     let mut own = parameters.nested(key)?.unwrap_or_default();
     rename(&mut own, BATCHES, &mut pipe);
@@ -95,17 +95,24 @@ pub(super) fn queue(converter: &mut Converter<'_>, source: &str) -> Converted<St
 }
 
 /// Takes `FilterCriteria`. A filter is never left out, because the pipe would then pass or remove other records.
-pub(super) fn filters(from: &mut Properties) -> Converted<Value> {
+pub(super) fn filters(converter: &mut Converter<'_>, from: &mut Properties) -> Converted<Value> {
     let Some(mut criteria) = from.nested("FilterCriteria")? else { return Ok(Value::Null) };
-    Ok(json!({"Filters": to_list(criteria.take("Filters"))?}))
-}
-
-fn callee(converter: &mut Converter<'_>, arn: String) -> Converted<Value> {
-    Ok(json!(if converter.relocation.stays_in_aws(&arn) { arn } else { converter.dependency(&arn)? }))
+    let mut filters = to_list(criteria.take("Filters"))?;
+    for pattern in filters.iter_mut().filter_map(|filter| filter.get_mut("Pattern")) {
+        let parsed =
+            pattern.as_str().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_else(|| pattern.clone());
+        let mut widened = parsed.clone();
+        converter.relocation.filter(&mut widened);
+        if widened != parsed {
+            converter.note("its filter names the account or region in AWS; the cluster's was added");
+            *pattern = json!(widened.to_string());
+        }
+    }
+    Ok(json!({"Filters": filters}))
 }
 
 fn target(converter: &mut Converter<'_>, properties: &mut Properties, pipe: &mut Value) -> Converted<()> {
-    pipe["Target"] = callee(converter, properties.required("Target")?)?;
+    pipe["Target"] = json!(converter.target_arn(properties.required("Target")?)?);
     let mut parameters = properties.nested("TargetParameters")?.unwrap_or_default();
     rename(&mut parameters, &[("InputTemplate", "InputTemplate"), ("HttpParameters", "HttpParameters")], pipe);
     for (key, renaming) in TARGETS {
@@ -131,7 +138,7 @@ fn enrichment(converter: &mut Converter<'_>, properties: &mut Properties, pipe: 
     if arn.split(':').nth(2) != Some("lambda") && !arn.contains(":api-destination/") {
         return unsupported(format!("its enrichment `{arn}` is neither a function nor an API destination"));
     }
-    pipe["Enrichment"] = callee(converter, arn)?;
+    pipe["Enrichment"] = json!(converter.target_arn(arn)?);
     let mut own = properties.nested("EnrichmentParameters")?.unwrap_or_default();
     let keys = &[("InputTemplate", "EnrichmentInputTemplate"), ("HttpParameters", "EnrichmentHttpParameters")];
     rename(&mut own, keys, pipe);

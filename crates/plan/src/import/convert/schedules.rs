@@ -39,6 +39,11 @@ pub(super) fn schedule(converter: &mut Converter<'_>, properties: &mut Propertie
         converter
             .note(format!("it needs the schedule group `{group}`, which is not imported; create it before `apply`"));
     }
+    if schedule["ScheduleExpression"].as_str().is_some_and(|it| it.starts_with("at("))
+        && schedule["State"] != "DISABLED"
+    {
+        converter.note("if its time has passed, `apply` runs it at once, even if it has run in AWS; remove it then");
+    }
     schedule["GroupName"] = json!(group);
     // These report the schedule's status.
     properties.extract(&["CreationDate", "LastModificationDate"]);

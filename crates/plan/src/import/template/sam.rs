@@ -25,6 +25,7 @@ impl TemplateEvaluator<'_> {
     pub(super) fn sam_target(self, function: &str) -> Converted<Value> {
         let arn = self.reference(&format!("{function}.Arn"))?;
         let alias = self.entry("Resources", function).and_then(|it| it.get("Properties")?.get("AutoPublishAlias"));
+        let alias = alias.or_else(|| self.entry("Globals", "Function")?.get("AutoPublishAlias"));
         match (arn.as_str().filter(|arn| arn.rsplit(':').nth(1) == Some("function")), alias) {
             (Some(arn), Some(alias)) => Ok(json!(format!("{arn}:{}", self.text(alias)?))),
             _ => Ok(arn.clone()),

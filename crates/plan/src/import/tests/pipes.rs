@@ -23,6 +23,9 @@ fn a_pipe_is_converted_or_named() {
         (queues.to_owned(), "Target: arn:aws:sqs:us-east-1:000000000001:Fifo.fifo"),
         (format!("{queues}, DesiredState: STOPPED"), "DesiredState: STOPPED"),
         (filter(r#"'{"body":{"a":[1]}}'"#), r#"{"body":{"a":[1]}}"#),
+        (filter(r#"'{"awsRegion":["eu-west-1"]}'"#), r#"["eu-west-1","us-east-1"]"#),
+        (filter(r#"'{"body":{"account":["111122223333"]}}'"#), r#"["111122223333","000000000001"]"#),
+        (to("arn:aws:events:us-east-1:111122223333:event-bus/default"), "is in another AWS region"),
         (filter("!Ref Topic"), "skipped: It: `Topic` (AWS::SNS::Topic) exists only in AWS"),
         (
             format!("{queues}, SourceParameters: {{SqsQueueParameters: {{MaximumBatchingWindowInSeconds: 5}}}}"),
