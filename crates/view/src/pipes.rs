@@ -99,6 +99,14 @@ impl View {
         self.lane(part.lane_uid(pipe))
     }
 
+    /// Whether a pipe of `account` reads one of that account's built-in queues. It then only moves what the account stores
+    /// already, so the size of that queue must not stop it.
+    #[must_use]
+    pub fn moves_within(&self, pipe: &Resource, account: AccountId) -> bool {
+        let source = self.pipe_lane(pipe.uid, Part::Source).and_then(|lane| self.queue_of(lane.target.local_arn()?));
+        pipe.account == account && source.is_some_and(|queue| queue.account == account)
+    }
+
     /// Returns the ARN of a pipe.
     #[must_use]
     pub fn pipe_arn(&self, pipe: &Resource) -> Option<Arn> {

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use bascule_api::iam::v1::{DeleteRolePolicyRequest, PutRolePolicyRequest};
 use bascule_api::v1::{CreatePipeRequest, PeekMessagesRequest, PipeHealth};
 use bascule_tests::Outcome;
 use bascule_tests::client::{Client, signing};
 use bascule_tests::daemon::{Daemon, Options};
-use bascule_tests::pipes::pipe;
-use bascule_tests::principals::ACCOUNT;
+use bascule_tests::pipes::{bus_arn, pipe};
+use bascule_tests::principals::{ACCOUNT, document};
 use bascule_tests::receiver::Receiver;
 use bascule_tests::wait::{WAIT_TIMEOUT, let_pass, until};
 
@@ -121,5 +122,47 @@ async fn the_rate_of_an_account_limits_a_loop_of_its_pipes() -> Outcome {
     client.pipe_until("p", |it| it.problem.contains("EventsPerSecond")).await?;
     cli(&daemon, &format!("quota set {ACCOUNT} --events-per-second 0"))?;
     client.pipe_until("p", |it| it.delivered > 10 && it.health() == PipeHealth::Ok).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pipe_works_off_the_queue_that_fills_the_quota_of_its_account() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let (client, receiver) = (Client::operator(&daemon).await?, Receiver::start(&daemon)?);
+    let (role, from) = (client.pipe_role("r").await?, client.queue("in").await?);
+    client.webhook("hook", r#"{"source":["Pipe p"]}"#, &receiver.url("/ok")).await?;
+    for _ in 0..6 {
+        client.send_all("in", &messages(&[&"x".repeat(200_000)])).await?;
+    }
+    cli(&daemon, &format!("quota set {ACCOUNT} --stored-bytes 1MiB"))?;
+    until("the account is full", WAIT_TIMEOUT, async || Ok(client.send_all("in", &messages(&["x"])).await.err()))
+        .await?;
+    let between = client.queue("between").await?;
+    client.create_pipe(pipe("first", (&from, &between), &role)).await?;
+    client.pipe_until("first", |it| it.delivered >= 6).await?;
+    client.create_pipe(pipe("p", (&between, &bus_arn("default")), &role)).await?;
+    client.pipe_until("p", |it| it.delivered >= 6).await?;
+    daemon.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_group_goes_on_at_once_when_the_role_has_its_rights_again() -> Outcome {
+    let daemon = Daemon::start(&Options::small())?;
+    let bodies = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let it = Pushing::start(&daemon, "--visibility-timeout 900", "/slow/1000", &bodies).await?;
+    it.until_called("a").await?;
+    let (role_name, policy_name, mut roles) = ("r".to_owned(), "deny".to_owned(), it.client.session().roles());
+    let deny = PutRolePolicyRequest { policy_document: document(&[("Deny", "*", "*")]), ..Default::default() };
+    roles
+        .put_role_policy(PutRolePolicyRequest {
+            role_name: role_name.clone(),
+            policy_name: policy_name.clone(),
+            ..deny
+        })
+        .await?;
+    it.client.pipe_until("p", |it| it.health() == PipeHealth::Blocked).await?;
+    it.receiver.behave(HOOK, "/ok")?;
+    roles.delete_role_policy(DeleteRolePolicyRequest { role_name, policy_name, ..Default::default() }).await?;
+    assert_eq!(it.until_called("h").await?, bodies);
     daemon.end()
 }

@@ -15,7 +15,7 @@ use futures_util::StreamExt;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 
-use bascule_api::reasons::Reason;
+use bascule_api::reasons::{Again, Reason};
 use bascule_api::status::Refusal;
 use bascule_api::v1::{
     ChangeMessageVisibilityRequest, DeleteMessageRequest, DescribeQueueRequest, FailMessageRequest, QueueMessage,
@@ -35,9 +35,13 @@ use crate::pipe::Pipe;
 use crate::queue_source::open_messages::{FailedMessage, OpenMessages};
 
 const CALL_DEADLINE: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// A call takes ten messages, so a busy queue gets several at once.
 const PARALLEL_LIMIT_CALLS: usize = 8;
 const CALL_MESSAGES: usize = RECEIVE_LIMIT_MESSAGES as usize;
+
+/// The receipts of the messages that a session could neither delete nor give back. The next one gives them back.
+pub(crate) type Leftovers = Arc<Mutex<Vec<String>>>;
 
 /// A built-in queue as a source.
 pub(crate) struct QueueSource {
@@ -45,6 +49,14 @@ pub(crate) struct QueueSource {
     queue: Arn,
     role: Arn,
     state: Mutex<State>,
+    leftovers: Leftovers,
+}
+
+impl Drop for QueueSource {
+    fn drop(&mut self) {
+        // These were received before the ones that could not be given back.
+        self.leftovers.lock().splice(..0, std::mem::take(&mut self.state.get_mut().open).into_receipts());
+    }
 }
 
 #[derive(Default)]
@@ -56,14 +68,18 @@ struct State {
     may_not_extend: bool,
 }
 
+fn is_temporary(reason: Reason) -> bool {
+    reason.again() != Again::Never
+}
+
 fn failure(what: &str, message: &str) -> SourceError {
     SourceError(format!("cannot {what} the queue: {message}"))
 }
 
 impl QueueSource {
-    pub(crate) fn new(pipe: &Arc<Pipe>, lane: &Lane) -> Option<Self> {
+    pub(crate) fn new(pipe: &Arc<Pipe>, lane: &Lane, leftovers: &Leftovers) -> Option<Self> {
         let (queue, role) = (lane.target.arn.clone(), lane.target.role.clone()?);
-        Some(Self { pipe: Arc::clone(pipe), queue, role, state: Mutex::default() })
+        Some(Self { pipe: Arc::clone(pipe), queue, role, state: Mutex::default(), leftovers: Arc::clone(leftovers) })
     }
 
     async fn call<Q: ApiRequest>(&self, request: Q, wait: Duration) -> Result<Q::Response, Refusal> {
@@ -102,7 +118,21 @@ impl QueueSource {
         }
     }
 
+    /// Otherwise they would stay hidden for their visibility timeout, and their receives would count.
+    async fn give_back_leftovers(&self) -> SourceResult<()> {
+        let next = || self.leftovers.lock().pop();
+        // The last first, so that a group becomes visible as a whole.
+        while let Some(receipt) = next() {
+            if let Some(refusal) = self.hide(receipt.clone(), 0).await.filter(|it| it.reason.again() == Again::Later) {
+                self.leftovers.lock().push(receipt);
+                return Err(failure("return messages to", &refusal.message));
+            }
+        }
+        Ok(())
+    }
+
     async fn receive(&self, fetch: &Fetch) -> SourceResult<Vec<Record>> {
+        self.give_back_leftovers().await?;
         let per_call = self.messages_per_call();
         let calls = if self.state.lock().is_busy { (fetch.limit / per_call).clamp(1, PARALLEL_LIMIT_CALLS) } else { 1 };
         let wait_seconds = if calls > 1 { 0 } else { fetch.wait.as_millis().div_ceil(1_000) as u32 };
@@ -122,6 +152,11 @@ impl QueueSource {
             }
         }
         match refusal.filter(|_| messages.is_empty()) {
+            // Ending the session now could leave the open messages hidden.
+            Some(refusal) if is_temporary(refusal.reason) && self.state.lock().open.oldest().is_some() => {
+                tokio::time::sleep(RETRY_PAUSE).await;
+                Ok(Vec::new())
+            }
             Some(refusal) => Err(failure("receive from", &refusal.message)),
             None => Ok(self.opened(messages, (calls, per_call))),
         }
@@ -141,10 +176,21 @@ impl QueueSource {
         each.collect()
     }
 
+    /// Repeats the call after a temporary failure. Otherwise the messages, and their groups, would wait for their
+    /// visibility timeout. The session names a slow confirmation, and drops it when it ends.
     async fn delete(&self, receipt_handles: Vec<String>) -> SourceResult<()> {
         let request =
             DeleteMessageRequest { queue_name: self.queue.to_string(), receipt_handles, ..Default::default() };
-        let answer = self.call(request, Duration::ZERO).await.map_err(|it| failure("delete from", &it.message))?;
+        let answer = loop {
+            match self.call(request.clone(), Duration::ZERO).await {
+                Ok(answer)
+                    if answer.results.iter().any(|it| Reason::from_name(&it.error_code).is_some_and(is_temporary)) => {}
+                Ok(answer) => break answer,
+                Err(refusal) if is_temporary(refusal.reason) => {}
+                Err(refusal) => return Err(failure("delete from", &refusal.message)),
+            }
+            tokio::time::sleep(RETRY_PAUSE).await;
+        };
         for result in answer.results.iter().filter(|it| !it.error_code.is_empty()) {
             if result.error_code != Reason::ReceiptHandleStale.name() {
                 return Err(failure("delete from", &result.error_message));
@@ -260,8 +306,16 @@ impl Source for QueueSource {
     }
 
     fn give_back<'a>(&'a self, handles: &'a [Handle]) -> PortFuture<'a, ()> {
-        let receipts = self.state.lock().open.close(handles);
-        Box::pin(self.change_visibility(receipts, 0))
+        let give_back = move |handle: &'a Handle| async move {
+            let Some(receipt) = self.state.lock().open.take(*handle) else { return };
+            // A receipt that may have been used is not kept: it becomes valid again with another consumer's receive.
+            let did_nothing = |it: Refusal| it.reason.again() != Again::Unknown;
+            let may_not_try = self.state.lock().may_not_extend;
+            if may_not_try || self.hide(receipt.clone(), 0).await.is_some_and(did_nothing) {
+                self.leftovers.lock().push(receipt);
+            }
+        };
+        Box::pin(futures_util::stream::iter(handles).for_each_concurrent(PARALLEL_LIMIT_CALLS, give_back))
     }
 
     fn backlog(&self) -> PortFuture<'_, SourceResult<Backlog>> {

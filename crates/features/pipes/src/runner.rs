@@ -11,7 +11,7 @@ use bascule_targets::source::{Source, SourceError, SourceKind, SourceSetup};
 
 use crate::limits::REOPEN_LIMIT_MS;
 use crate::pipe::{Permits, Pipe};
-use crate::queue_source::QueueSource;
+use crate::queue_source::{Leftovers, QueueSource};
 use crate::retries::{Retries, backoff_ms};
 use crate::session::{self, OpenSource};
 use crate::status::Reporter;
@@ -29,11 +29,18 @@ pub(crate) struct Memory {
     pub(crate) reporter: Reporter,
     /// How often in a row the source has not told its backlog.
     pub(crate) backlog_failures: u32,
+    leftovers: Leftovers,
 }
 
 /// Runs the pipe until `stop` is set.
 pub(crate) async fn run(pipe: Arc<Pipe>, reporter: Reporter, mut stop: watch::Receiver<bool>) {
-    let mut memory = Memory { retries: Retries::default(), unconfirmed: HashSet::new(), reporter, backlog_failures: 0 };
+    let mut memory = Memory {
+        retries: Retries::default(),
+        unconfirmed: HashSet::new(),
+        reporter,
+        backlog_failures: 0,
+        leftovers: Leftovers::default(),
+    };
     let mut failures = 0;
     while !*stop.borrow() {
         let began = pipe.now();
@@ -64,16 +71,17 @@ async fn run_once(pipe: &Arc<Pipe>, memory: &mut Memory, stop: &mut watch::Recei
     let Some(permits) = pipe.permits() else { return Ok(()) };
     let permits = Arc::new(permits.map_err(SourceError)?);
     let source = tokio::select! {
-        opened = open(pipe, &permits) => opened?,
+        opened = open(pipe, &permits, &memory.leftovers) => opened?,
         _ = stop.wait_for(|stop| *stop) => return Ok(()),
     };
     session::run(pipe, (source, permits), memory, stop).await
 }
 
-async fn open(pipe: &Arc<Pipe>, permits: &Permits) -> Result<OpenSource, SourceError> {
+async fn open(pipe: &Arc<Pipe>, permits: &Permits, leftovers: &Leftovers) -> Result<OpenSource, SourceError> {
     let (settings, lane) = (&pipe.settings.source, &permits.source);
     if settings.kind == SourceKind::Queue && lane.target.route == Route::Local {
-        let source = QueueSource::new(pipe, lane).ok_or_else(|| SourceError("the pipe has no role".to_owned()))?;
+        let source =
+            QueueSource::new(pipe, lane, leftovers).ok_or_else(|| SourceError("the pipe has no role".to_owned()))?;
         return Ok(OpenSource { source: Arc::new(source), login: None });
     }
     let login = pipe.context().source_login(&permits.view, lane).await?;

@@ -1,11 +1,13 @@
 //! Decides which limits apply to a batch of events, by where it comes from.
 
+use bascule_model::arn::Arn;
 use bascule_model::name::AccountId;
 use bascule_model::uid::Uid;
 use bascule_statemachine::codec::frame::counted_bytes;
 use bascule_statemachine::codec::shard::{Origin, OriginKind, TokenShare};
 use bascule_statemachine::control::topology::Cluster;
 use bascule_statemachine::level::Feature;
+use bascule_statemachine::level::resources::PIPE;
 use bascule_view::{Lane, View};
 
 use super::EventPublisher;
@@ -61,6 +63,12 @@ impl EventPublisher {
             let account = bus.map(|bus| (bus.account, (counted_bytes(&event.frame) * copies.max(1)) as u64));
             let stored = match origin.kind() {
                 OriginKind::Schedule if archives.is_none() => self.quotas.store_run(view, account),
+                OriginKind::Pipe
+                    if let Some((owner, _)) = account.filter(|(it, _)| reads_own_queue(view, origin, *it)) =>
+                {
+                    let room = self.quotas.check_delivery(view, admitted.bus, owner, Store::Buses);
+                    room.and_then(|()| self.quotas.store(view, None, archives))
+                }
                 _ => self.quotas.store(view, account, archives),
             };
             if let Err(exceeded) = stored {
@@ -77,6 +85,13 @@ impl EventPublisher {
                 .account_here(&lane.target.arn)
                 .is_none_or(|to| self.quotas.check_delivery(view, lane.bus, to, Store::Queues).is_ok())
     }
+}
+
+/// Whether the origin is a pipe of `account` that reads one of its built-in queues.
+fn reads_own_queue(view: &View, origin: &Origin, account: AccountId) -> bool {
+    let arn = Arn::parse("Arn", &origin.name).ok().filter(|arn| arn.account() == Some(account));
+    let pipe = arn.and_then(|arn| view.resource(PIPE.kind, account, arn.resource_of("pipes", "pipe")?));
+    pipe.is_some_and(|pipe| view.moves_within(pipe, account))
 }
 
 /// Like [`token_share`], for a token of Bascule's own.

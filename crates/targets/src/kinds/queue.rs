@@ -165,7 +165,7 @@ impl QueueInvoker {
             EVENTS_SERVICE.clone_into(&mut payload.sender_id);
         }
         let Some(sequence) = invocation.sequence else {
-            return Box::pin(self.send_unstored(permit, found, &invocation.view, &payload)).await;
+            return Box::pin(self.send_unstored(permit, found, invocation, &payload)).await;
         };
         let queue = found.uid;
         let bus = invocation.view.bus_by_uid(invocation.binding.bus).ok_or(AttemptOutcome::Cancelled)?;
@@ -214,15 +214,15 @@ impl QueueInvoker {
     }
 
     /// A test event or a pipe's record has no delivery that the message could complete, so it is sent as `SendMessage`
-    /// would.
+    /// would. Only a record from another queue of the account gets the room that a delivery has.
     async fn send_unstored(
         &self,
         permit: Permit,
         queue: &bascule_view::Queue,
-        view: &View,
+        invocation: &Invocation<'_>,
         payload: &Payload,
     ) -> Result<AttemptOutcome, AttemptOutcome> {
-        let put = &self.ports.put;
+        let (put, view) = (&self.ports.put, &*invocation.view);
         let failed = |error| match error {
             EntryError::Quota(exceeded) => AttemptOutcome::over_quota(&exceeded),
             EntryError::Refused(_) => AttemptOutcome::failed(DeadLetterCode::InternalError, error.to_string()),
@@ -231,7 +231,16 @@ impl QueueInvoker {
         };
         let message = put.new_message(view, queue, payload, queue.delay_s).await.map_err(failed)?;
         let _reserved = self.reserve(view, queue.uid, &message.frame).await?;
-        put.send(permit, vec![message]).await.and_then(outcome_of).map_err(failed)
+        let lane = view.lane(invocation.target);
+        let sent = match lane.filter(|it| view.pipe_of(it).is_some_and(|pipe| view.moves_within(pipe, queue.account))) {
+            Some(lane) => {
+                let room = put.quotas().check_delivery(view, lane.bus, queue.account, Store::Queues);
+                room.map_err(|exceeded| AttemptOutcome::over_quota(&exceeded))?;
+                put.deliver(permit, message).await
+            }
+            None => put.send(permit, vec![message]).await,
+        };
+        sent.and_then(outcome_of).map_err(failed)
     }
 
     async fn reserve(&self, view: &View, queue: Uid, frame: &[u8]) -> Result<Option<QueueReservation>, AttemptOutcome> {

@@ -61,9 +61,18 @@ impl OpenMessages {
         handles.iter().filter_map(receipt).collect()
     }
 
-    /// Returns the receipts.
-    pub(super) fn close(&mut self, handles: &[Handle]) -> Vec<String> {
-        handles.iter().filter_map(|handle| self.remove(*handle)).map(|it| it.receipt).collect()
+    pub(super) fn close(&mut self, handles: &[Handle]) {
+        handles.iter().for_each(|handle| drop(self.remove(*handle)));
+    }
+
+    /// Closes a message, and returns its receipt.
+    pub(super) fn take(&mut self, handle: Handle) -> Option<String> {
+        self.remove(handle).map(|it| it.receipt)
+    }
+
+    /// Returns all receipts, in the order of their receives.
+    pub(super) fn into_receipts(self) -> impl Iterator<Item = String> {
+        self.open.into_values().map(|it| it.receipt)
     }
 
     fn remove(&mut self, handle: Handle) -> Option<OpenMessage> {
