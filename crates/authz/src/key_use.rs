@@ -46,9 +46,11 @@ pub(super) fn check(
                 .map_err(|denial| explained(&denial, &format!("{DECRYPT} on `{}`", decrypt.arn)))
         })
     })?;
-    for key in disabled_keys(view, request) {
+    // A call that reads now gets nothing under such a key, so only one that sets up a route needs an `Allow` for it.
+    let of_disabled = if requirement == Requirement::Allow { Requirement::OnlyNoDeny } else { requirement };
+    for key in disabled_keys(view, request).into_iter().filter(|_| Requirement::OnlyNoDeny.applies(view)) {
         ask(view, request, (DECRYPT, key), |decrypt| {
-            require(view, caller, decrypt, Requirement::OnlyNoDeny, observe)
+            require(view, caller, decrypt, of_disabled, observe)
                 .map_err(|denial| explained(&denial, &format!("{DECRYPT} on `{}`", decrypt.arn)))
         })?;
     }
@@ -110,7 +112,7 @@ pub(super) fn keys_to_decrypt<'a>(view: &'a View, request: &AuthzRequest<'_>) ->
 }
 
 /// Returns the earlier keys that guard that data once they are enabled again. A route or a replay outlasts its call, so
-/// a `Deny` of them counts now. A receive needs no such check, because it checks the key of each message.
+/// they count now. A receive needs no such check, because it checks the key of each message.
 fn disabled_keys<'a>(view: &'a View, request: &AuthzRequest<'_>) -> Vec<&'a EncryptionKey> {
     let owners = owners_read(view, request).filter(|owner| view.queue_by_uid(*owner).is_none());
     owners.flat_map(|owner| view.keys.disabled_guards_of(owner)).map(|key| &**key).collect()

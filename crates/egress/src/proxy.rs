@@ -13,6 +13,7 @@
 //! deliveries.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -34,6 +35,32 @@ pub struct Proxy {
     pub(crate) names: HostList,
     /// The value of `Proxy-Authorization`.
     authorization: Option<Secret>,
+    newest_login: Option<NewestLogin>,
+}
+
+/// Reads the login as it is now.
+#[derive(Clone)]
+struct NewestLogin(Arc<dyn Fn() -> Option<Secret> + Send + Sync>);
+
+impl std::fmt::Debug for NewestLogin {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str("NewestLogin")
+    }
+}
+
+impl PartialEq for NewestLogin {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+}
+
+impl Eq for NewestLogin {}
+
+fn authorization(login: &str) -> Result<Secret, &'static str> {
+    if !login.contains(':') || login.contains(char::is_control) {
+        return Err("it must be one line of the form `USER:PASSWORD`");
+    }
+    Ok(Secret::new(format!("Basic {}", BASE64_STANDARD.encode(login))))
 }
 
 impl Proxy {
@@ -51,7 +78,13 @@ impl Proxy {
             None => url,
         };
         let address = rest.strip_suffix('/').unwrap_or(rest).parse();
-        Ok(Self { address: address.map_err(|_| "must be `http://HOST:PORT`")?, bypass, names, authorization: None })
+        Ok(Self {
+            address: address.map_err(|_| "must be `http://HOST:PORT`")?,
+            bypass,
+            names,
+            authorization: None,
+            newest_login: None,
+        })
     }
 
     /// Adds a login for HTTP Basic authentication.
@@ -59,10 +92,14 @@ impl Proxy {
     /// # Errors
     /// Fails unless `login` is one line of the form `USER:PASSWORD`.
     pub fn with_login(self, login: &str) -> Result<Self, &'static str> {
-        if !login.contains(':') || login.contains(char::is_control) {
-            return Err("it must be one line of the form `USER:PASSWORD`");
-        }
-        Ok(Self { authorization: Some(Secret::new(format!("Basic {}", BASE64_STANDARD.encode(login)))), ..self })
+        Ok(Self { authorization: Some(authorization(login)?), ..self })
+    }
+
+    /// Calls `read` for each new tunnel, so that a changed password needs no restart. If that gives no valid login, the
+    /// one of [`Self::with_login`] is used.
+    #[must_use]
+    pub fn with_newest_login(self, read: impl Fn() -> Option<Secret> + Send + Sync + 'static) -> Self {
+        Self { newest_login: Some(NewestLogin(Arc::new(read))), ..self }
     }
 
     /// Whether `address` is called directly. On another machine, a loopback or link-local address would mean another
@@ -86,7 +123,11 @@ impl Proxy {
         stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
         to: &Address,
     ) -> Result<u16, Failure> {
-        let login = self.authorization.as_ref().map(|value| format!("Proxy-Authorization: {}\r\n", value.reveal()));
+        let newest = self.newest_login.as_ref().and_then(|read| authorization(read.0()?.reveal()).ok());
+        let login = newest
+            .as_ref()
+            .or(self.authorization.as_ref())
+            .map(|value| format!("Proxy-Authorization: {}\r\n", value.reveal()));
         let request = format!("CONNECT {to} HTTP/1.1\r\nHost: {to}\r\n{}\r\n", login.unwrap_or_default());
         let closed = |_| failure("closed the connection without a response");
         stream.write_all(request.as_bytes()).await.map_err(closed)?;
@@ -168,6 +209,18 @@ mod tests {
         ] {
             let bypasses = |url| proxy(url).unwrap().bypasses(address.parse().unwrap());
             assert_eq!([bypasses("proxy.test:1"), bypasses("127.0.0.1:1")], [of_remote, of_local], "{address}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_tunnel_uses_the_newest_valid_login() {
+        for (newest, expected) in [(Some("me:new"), "me:new"), (Some("half"), "me:old"), (None, "me:old")] {
+            let proxy = proxy("proxy.test:1").unwrap().with_login("me:old").unwrap();
+            let proxy = proxy.with_newest_login(move || newest.map(|it| Secret::new(it.to_owned())));
+            let mut stream = tokio::io::join(&b"HTTP/1.1 200 OK\r\n\r\n"[..], Vec::new());
+            proxy.ask(&mut stream, &"a.test:443".parse().unwrap()).await.unwrap();
+            let sent = String::from_utf8(stream.into_inner().1).unwrap();
+            assert!(sent.contains(&BASE64_STANDARD.encode(expected)), "{newest:?}");
         }
     }
 

@@ -186,12 +186,15 @@ impl CustomerKeys {
         }
     }
 
-    /// Returns the keys whose provider fails to unwrap a data key for this node, each once, with the reason.
+    /// Returns the keys whose provider this node lacks, or fails to unwrap a data key for it, each once, with the reason.
     #[must_use]
     pub fn failing<'a>(&self, view: &'a View) -> Vec<(&'a Arc<EncryptionKey>, StoreError)> {
         let mut seen = BTreeSet::new();
         let all = self.cache.failing().into_iter().filter_map(|(id, why)| Some((view.keys.wrapping_key(id)?, why)));
-        all.filter(|(key, _)| seen.insert(key.uid)).collect()
+        let enabled = view.keys.all().filter(|key| key.spec.state() == KeyState::Enabled);
+        let without_provider =
+            enabled.filter_map(|key| Some((key, self.store(&key.spec.provider, key.account).err()?)));
+        all.chain(without_provider).filter(|(key, _)| seen.insert(key.uid)).collect()
     }
 }
 

@@ -383,6 +383,7 @@ async fn a_subscribers_target_stays_denied_if_the_owner_changes_its_retries() ->
     world.b.targets(BUS, "all", vec![target("theirs", &queue)]).await?;
     cli(&daemon, &format!("encryption-key update k --policy {}", key_policy("Deny")))?;
     cli(&daemon, "target update --bus shared --rule all --id theirs --max-retry-attempts 5")?;
+    cli(&daemon, "target update --bus shared --rule all --id theirs --dead-letter-arn inbox")?;
     operator
         .put_one(PutEventsRequestEntry { event_bus_name: "shared".to_owned(), ..entry("shop", "sold", "{}") })
         .await?;
@@ -392,6 +393,9 @@ async fn a_subscribers_target_stays_denied_if_the_owner_changes_its_retries() ->
     })
     .await?;
     ensure!(world.b.drain("theirs").await?.is_empty());
+    world.no_policy().await?;
+    let found = bascule_tests::command::run(&daemon, &["analyze", "external"])?;
+    ensure!(found.output.contains(&format!("account {B} has targets on this bus")), "{found:?}");
     Ok(())
 }
 

@@ -82,7 +82,7 @@ async fn missing_key_files_are_named_and_no_queue_looks_empty() -> Outcome {
         let says = async || Ok(run(&restored, &["cluster", "status"])?.output.contains(words).then_some(()));
         until(words, 4 * WAIT_TIMEOUT, says).await
     };
-    status_says("lacks 1 of the files").await?;
+    status_says("lacks an intact copy of 1 of the files").await?;
     ensure!(restored.metrics()?["bascule_files_unusable"] > 0.0);
     let received = run(&restored, &["queue", "receive", "q", "--timeout", "8"])?;
     ensure!(received.code != Some(0) && received.errors.contains("KEY_UNAVAILABLE"), "{received:?}");

@@ -53,11 +53,13 @@ async fn a_deny_of_an_earlier_key_refuses_a_route_also_while_that_key_is_disable
         "encryption-key create k; bus create b --kms-key-identifier k; archive create a --bus b; queue create q",
     )?;
     cli(&daemon, r#"rule put r --bus b --pattern {"source":["test"]}; bus update b --kms-key-identifier="#)?;
+    cli(&daemon, "queue create old --kms-key-identifier k; queue update old --kms-key-identifier=")?;
     cli(&daemon, &set_policy("Deny", "*", "kms:Decrypt"))?;
-    let route = "target put --bus b --rule r --id t --arn q";
+    let (route, pipe) =
+        ("target put --bus b --rule r --id t --arn q", "pipe create p --source old --target q --create-role");
     for change in ["encryption-key describe k", "encryption-key disable k"] {
         cli(&daemon, change)?;
-        for line in [route, "replay start p --archive a --all", "archive create other --bus b"] {
+        for line in [route, pipe, "replay start p --archive a --all", "archive create other --bus b"] {
             refused(&daemon, line, "kms:Decrypt")?;
         }
     }

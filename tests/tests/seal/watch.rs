@@ -80,15 +80,22 @@ async fn the_check_of_files_follows_a_reload() -> Outcome {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_missing_key_of_the_node_or_bundle_of_authorities_is_reported() -> Outcome {
+async fn a_missing_or_damaged_file_that_a_start_needs_is_reported() -> Outcome {
     let node = Node::new()?;
     start(&node, "")?.end()?;
     fs::copy(node.at("node/pki/authority.pem"), node.at("roots.pem"))?;
     let config = fs::read_to_string(node.at("node.toml"))?;
     fs::write(node.at("node.toml"), format!("{config}\n[delivery]\nroots = 'roots.pem'\n"))?;
     let daemon = node.start()?;
-    for name in ["node/pki/node.key", "node/pki/server.key", "roots.pem"] {
-        fs::rename(node.at(name), node.at("aside"))?;
+    let files = [
+        ("node/pki/node.key", false),
+        ("node/pki/server.key", true),
+        ("node/pki/node.pem", true),
+        ("roots.pem", false),
+    ];
+    for (name, is_damaged) in files {
+        fs::copy(node.at(name), node.at("aside"))?;
+        if is_damaged { fs::write(node.at(name), "junk") } else { fs::remove_file(node.at(name)) }?;
         daemon.reload()?;
         until(&format!("the status names {name}"), WAIT_TIMEOUT, async || {
             let wrong = cli(&daemon, "cluster status")?["Wrong"].to_string();
@@ -97,6 +104,13 @@ async fn a_missing_key_of_the_node_or_bundle_of_authorities_is_reported() -> Out
         .await?;
         fs::rename(node.at("aside"), node.at(name))?;
     }
+    cli(&daemon, "encryption-key create k")?;
+    let mut files = fs::read_dir(node.at("node/keys/managed"))?.flatten().map(|it| it.path());
+    fs::write(files.find(|path| path.extension().is_some_and(|it| it == "key")).context("no key file")?, "junk")?;
+    daemon.reload()?;
+    let is_named =
+        async || Ok(cli(&daemon, "cluster status")?["Wrong"].to_string().contains("intact copy").then_some(()));
+    until("the status names the damaged key", WAIT_TIMEOUT, is_named).await?;
     daemon.end()
 }
 

@@ -1,5 +1,7 @@
 //! Lists the resources, principals and managed policies of an account, and analyzes their documents.
 
+use std::collections::BTreeSet;
+
 use bascule_model::arn::Scope;
 use bascule_model::name::BusName;
 use bascule_model::policy::PolicyKind;
@@ -13,6 +15,7 @@ use bascule_view::iam_index::Grants;
 
 use crate::ResourceRef;
 use crate::analysis::{AccountAnalysis, resource_ref};
+use crate::target_authz::acting_account;
 
 /// Something that has or is a policy.
 pub struct Subject<'a> {
@@ -149,6 +152,24 @@ impl AccountAnalysis {
         let attachment = self.attachment(Some(resource));
         let widest = analysis::exposure(&document, &attachment, budget);
         widest.into_iter().chain(analysis::other_regions(&document, &attachment, budget)).collect()
+    }
+
+    /// Reports the other accounts that have targets on a bus whose policy does not name them. Their deliveries go on.
+    #[must_use]
+    pub fn remaining_subscribers(&self, subject: &Subject<'_>) -> Vec<Finding> {
+        let ResourceRef::Bus(name) = resource_ref(&subject.arn) else { return Vec::new() };
+        let rules = self.view.bus(self.scope.account(), name).into_iter().flat_map(|bus| bus.rules.values());
+        let lanes = rules.flat_map(|rule| rule.targets.values());
+        let accounts: BTreeSet<_> = lanes.map(|lane| acting_account(&self.view, lane)).collect();
+        let unnamed = accounts
+            .into_iter()
+            .filter(|it| *it != self.scope.account() && !subject.document.contains(&it.to_string()));
+        let message = |account| {
+            format!(
+                "account {account} has targets on this bus, which get events whatever its policy says; to end that, remove them"
+            )
+        };
+        unnamed.map(|account| Finding::new(Code::OtherAccount, message(account), Vec::new())).collect()
     }
 
     /// Reports a custom bus without a policy. Nobody can put events on the audit bus or a partner's, so they need none.

@@ -22,6 +22,7 @@ use crate::config::tls::TlsConfig;
 use crate::limits::{FILE_CHECK_CONFIRM_MS, FILE_CHECK_INTERVAL_MS};
 use crate::services::preflight;
 use crate::services::readiness::Readiness;
+use crate::trust::seal::files::is_local_key;
 
 const HELP: &str = "docs/troubleshooting.md#files-unusable";
 const PROVIDER_HELP: &str = "docs/security/key-providers.md#when-a-provider-is-down";
@@ -108,14 +109,15 @@ fn failing_keys(crypto: &PayloadCrypto, view: &View) -> Option<String> {
     ))
 }
 
-/// Reports the versions of local customer-managed keys that have no file. The text continues "this node".
+/// Reports the versions of local customer-managed keys that have no intact file. The text continues "this node".
 #[must_use]
 pub fn missing_keys(settings: &Settings, view: &View) -> Option<String> {
     let files = view.keys.local_versions().filter_map(|version| key_file(&settings.key_folder, version));
-    let missing: Vec<_> = files.filter(|path| !path.exists()).collect();
+    let missing: Vec<_> =
+        files.filter(|path| !path.exists() || is_local_key(path).is_ok_and(|is_key| !is_key)).collect();
     let (first, count) = (missing.first()?.display(), missing.len());
     Some(format!(
-        "lacks {count} of the files of local customer-managed keys, such as `{first}`, and cannot decrypt their data \
-         without them ({HELP})"
+        "lacks an intact copy of {count} of the files of local customer-managed keys, such as `{first}`, and \
+         cannot decrypt their data without them ({HELP})"
     ))
 }

@@ -20,18 +20,18 @@ use bascule_keyring::root_keys::RootKeys;
 use bascule_keyring::seal::Seal;
 use bascule_model::ambient::Spawn;
 use bascule_model::id::ClusterId;
+use bascule_pki::secret::PrivateKey;
 use bascule_pki::{inventory, pem};
 
 use crate::config::Settings;
 use crate::config::sandbox::SandboxMode;
 use crate::config::settings::ListenConfig;
-use crate::config::tls::TlsConfig;
 use crate::disk::data_dir::{self, InitState, NodeIdentity};
 use crate::process::error::{Error, file};
 use crate::process::system::{self, Env, LeaderTaskLifetime, System, TaskMonitor, TaskSpawner};
 use crate::services::admin_access::AdminAccess;
 use crate::services::{backup_location, bootstrap, lent_credentials};
-use crate::trust::certificates::NODE_KEY;
+use crate::trust::certificates::{NODE, NODE_KEY};
 use crate::trust::key_providers::{self, KeyProviders};
 use crate::trust::sandbox::plan;
 use crate::trust::{listener_certificates, node_settings, outbound_proxy, seal};
@@ -101,7 +101,7 @@ pub fn keys_and_certificates(settings: &Settings) -> Result<(), Error> {
     let clock = env().clock;
     root_key(settings, data_dir::identity(&settings.node.data)?.cluster)?;
     provided_certificate(settings)?;
-    own_keys(&settings.tls)?;
+    own_files(settings)?;
     listener_certificates::check(&settings.tls, &clock)?;
     AdminAccess::load(settings)?;
     key_providers::configured(settings)?;
@@ -112,11 +112,20 @@ pub fn keys_and_certificates(settings: &Settings) -> Result<(), Error> {
     backup_roots.map(|path| backup_location::trusting_only(path, &clock)).transpose().map(drop)
 }
 
-/// Only looks for the files, because they may be sealed. The check of the seal opens those.
-fn own_keys(tls: &TlsConfig) -> Result<(), Error> {
-    for path in [&tls.folder.join(NODE_KEY), &tls.key] {
-        if path.metadata().map_err(file("read", path))?.len() == 0 {
-            return Err(file("read", path)(std::io::Error::other("it is empty")));
+/// A sealed key is left to the check of the seal.
+fn own_files(settings: &Settings) -> Result<(), Error> {
+    let (tls, stored) = (&settings.tls, seal::files::scan(settings)?);
+    let invalid = |path: &Path, why: String| file("read", path)(std::io::Error::other(why));
+    let for_peers = |name| settings.listen.peer.map(|_| tls.folder.join(name));
+    for path in for_peers(NODE).iter().chain([&tls.certificate, &tls.authorities]) {
+        let found = inventory::parse_pem(&pem::read(path).map_err(file("read", path))?);
+        if found.map_err(|error| invalid(path, error.to_string()))?.is_empty() {
+            return Err(invalid(path, "it has no certificate in PEM form".to_owned()));
+        }
+    }
+    for path in for_peers(NODE_KEY).iter().chain([&tls.key]) {
+        if !stored.iter().any(|it| it.path == *path && it.header.is_some()) {
+            PrivateKey::read(path, &Seal::default()).map_err(|error| invalid(path, Error::from(error).chain()))?;
         }
     }
     Ok(())

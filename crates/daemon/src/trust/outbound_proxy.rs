@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bascule_egress::Proxy;
+use bascule_model::connection::Secret;
 use bascule_providers::credentials::read_private;
 
 use crate::config::Settings;
@@ -26,5 +27,7 @@ pub fn with_login(config: Option<ProxyConfig>) -> Result<Option<Arc<Proxy>>, Err
     let Some(path) = login_file else { return Ok(Some(Arc::new(proxy))) };
     let refused = |why: String| Error::SuppliedSecret { name: "`proxy.login_file`", path: path.clone(), why };
     let login = read_private(&path).map_err(|error| refused(error.to_string()))?;
-    Ok(Some(Arc::new(proxy.with_login(&login).map_err(|why| refused(why.to_owned()))?)))
+    let proxy = proxy.with_login(&login).map_err(|why| refused(why.to_owned()))?;
+    let newest = move || read_private(&path).ok().map(|login| Secret::new(login.as_str().to_owned()));
+    Ok(Some(Arc::new(proxy.with_newest_login(newest))))
 }

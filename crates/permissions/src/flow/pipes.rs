@@ -106,9 +106,13 @@ fn read_source(call: &Call<'_>, (arn, route): (&Arn, Route), requirement: Requir
     all
 }
 
-/// The messages of a built-in queue can keep the key of the bus or queue that they came from.
+/// The messages of a built-in queue can keep the key of the bus or queue that they came from. They can also be under an
+/// earlier key that is enabled again while the pipe runs.
 fn keys_of_senders(call: &Call<'_>, queue: &NamedResource) -> Vec<Access> {
-    senders::moved_messages(&Call { on: queue, ..*call }).unwrap_or_default()
+    let call = Call { on: queue, ..*call };
+    let disabled = call.queue().into_iter().flat_map(|queue| call.view.keys.disabled_guards_of(queue.uid));
+    let of_disabled = disabled.map(|key| call.on_key("kms:Decrypt", key, Requirement::AllowIfStrict));
+    senders::moved_messages(&call).into_iter().flatten().chain(of_disabled).collect()
 }
 
 /// Returns the permissions to choose who acts as this part of a pipe.

@@ -48,11 +48,7 @@ pub fn scan(settings: &Settings) -> Result<Vec<KeyFile>, Error> {
     };
     let real = |path: &Path| path.canonicalize().ok();
     // The operator's own files may lie in `keys.folder`, with the same ending. A destroyed key is about to be erased.
-    let is_managed = |path: &PathBuf| {
-        let is_ours =
-            |stored: SecretBytes| folder::is_plain_key(&stored) || !matches!(SealHeader::of(&stored), Ok(None));
-        !path.with_extension("destroyed").exists() && read(path).map_or(true, is_ours)
-    };
+    let is_managed = |path: &PathBuf| !path.with_extension("destroyed").exists() && is_local_key(path).unwrap_or(true);
     let mut paths = vec![settings.root_key.clone()];
     paths.extend([AUTHORITY_KEY, NODE_KEY, SERVER_KEY].map(|name| settings.tls.folder.join(name)));
     match in_folder(&settings.key_folder, |name| name.ends_with(".key")) {
@@ -191,6 +187,14 @@ pub fn warn_unless_overwritten(path: &Path, is_overwritten: bool) {
             "the old content of a key file was not overwritten: it has a hard link or another owner, or the disk failed"
         );
     }
+}
+
+/// Whether a file has the form of a local customer-managed key, plain or sealed.
+///
+/// # Errors
+/// Fails if it cannot be read.
+pub fn is_local_key(path: &Path) -> io::Result<bool> {
+    read(path).map(|stored| folder::is_plain_key(&stored) || !matches!(SealHeader::of(&stored), Ok(None)))
 }
 
 fn read(path: &Path) -> io::Result<SecretBytes> {

@@ -24,7 +24,7 @@ pub(crate) struct KeyFailures(Mutex<BTreeMap<Uid, (BootMillis, Refusal)>>);
 impl KeyFailures {
     /// Ignores a denial, which concerns only one caller.
     pub(super) fn add(&self, queue: Uid, refusal: &Refusal, now: BootMillis) {
-        if refusal.reason == Reason::KeyUnavailable {
+        if matches!(refusal.reason, Reason::KeyUnavailable | Reason::InvalidState) {
             let mut failures = self.0.lock();
             failures.retain(|_, (at, _)| now.since(*at) < REPORTED_MS);
             failures.insert(queue, (now, refusal.clone()));
@@ -35,8 +35,11 @@ impl KeyFailures {
         self.0.lock().get(&queue).is_some_and(|(at, _)| now.since(*at) < REPORTED_MS)
     }
 
+    /// A disabled key is left out: its owner wants those messages hidden, and a receive must not fail for good.
     pub(super) fn recent(&self, queue: Uid, now: BootMillis) -> Option<Refusal> {
-        self.0.lock().get(&queue).filter(|(at, _)| now.since(*at) < REMEMBERED_MS).map(|(_, refusal)| refusal.clone())
+        let is_recent =
+            |(at, why): &&(BootMillis, Refusal)| now.since(*at) < REMEMBERED_MS && why.reason == Reason::KeyUnavailable;
+        self.0.lock().get(&queue).filter(is_recent).map(|(_, refusal)| refusal.clone())
     }
 }
 
@@ -51,10 +54,12 @@ mod tests {
             (Reason::KeyUnavailable, 1, REMEMBERED_MS, false),
             (Reason::KeyUnavailable, 2, 0, false),
             (Reason::AccessDenied, 1, 0, false),
+            (Reason::InvalidState, 1, 0, false),
         ] {
             let failures = KeyFailures::default();
             failures.add(Uid(1), &Refusal::new(reason, "why"), BootMillis(0));
             assert_eq!(failures.recent(Uid(queue), BootMillis(later_ms)).is_some(), expected, "{reason:?} {later_ms}");
+            assert_eq!(failures.was_recent(Uid(1), BootMillis(later_ms)), reason != Reason::AccessDenied, "{reason:?}");
         }
     }
 }

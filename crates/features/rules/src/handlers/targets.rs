@@ -132,7 +132,9 @@ impl TargetRule<'_> {
         let is_guest = self.caller.is_some_and(|caller| Some(caller) != self.arn.account());
         // Otherwise the bus's owner would lift what it has denied a subscriber by changing, say, the target's retries.
         let is_same = |Lane { target: old, .. }: &Lane| {
-            (&old.arn, &old.role, &old.dead_letter) == (&target.arn, &target.role, &target.dead_letter)
+            // The owner must not choose another queue of the subscriber with the subscriber's rights.
+            let is_owners = target.dead_letter.as_ref().is_none_or(|queue| queue.account() == self.arn.account());
+            (&old.arn, &old.role) == (&target.arn, &target.role) && (is_owners || old.dead_letter == target.dead_letter)
         };
         let old = self.stored.and_then(|rule| rule.targets.get(target.id.as_str())).filter(|lane| is_same(lane));
         if let Some(lane) = old.filter(|_| !is_guest && target.put_by.is_some()) {

@@ -154,7 +154,14 @@ impl Handlers {
                 listing.add(&subject.arn, |budget| match kind {
                     FindingType::ExternalAccess | FindingType::Unspecified => {
                         let senders = entrances::of_outsiders(&account, &subject.arn, budget);
-                        account.exposure(subject, budget).into_iter().chain(senders).chain(missing).collect()
+                        let subscribers = account.remaining_subscribers(subject);
+                        account
+                            .exposure(subject, budget)
+                            .into_iter()
+                            .chain(senders)
+                            .chain(subscribers)
+                            .chain(missing)
+                            .collect()
                     }
                     FindingType::Statements => account.statements(subject, budget),
                     FindingType::Escalation => escalations(&account, &subjects, &subject.arn, budget),
