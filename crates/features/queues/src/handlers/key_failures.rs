@@ -35,7 +35,7 @@ impl KeyFailures {
         self.0.lock().get(&queue).is_some_and(|(at, _)| now.since(*at) < REPORTED_MS)
     }
 
-    /// A disabled key is left out: its owner wants those messages hidden, and a receive must not fail for good.
+    /// A disabled key is left out: its owner wants those messages hidden, and receives must not keep failing.
     pub(super) fn recent(&self, queue: Uid, now: BootMillis) -> Option<Refusal> {
         let is_recent =
             |(at, why): &&(BootMillis, Refusal)| now.since(*at) < REMEMBERED_MS && why.reason == Reason::KeyUnavailable;

@@ -138,7 +138,8 @@ impl TargetRule<'_> {
         };
         let old = self.stored.and_then(|rule| rule.targets.get(target.id.as_str())).filter(|lane| is_same(lane));
         if let Some(lane) = old.filter(|_| !is_guest && target.put_by.is_some()) {
-            target.put_by = Some(target_authz::acting_account(view, lane));
+            let subscriber = target_authz::acting_account(view, lane);
+            target.put_by = target.arn.account().filter(|receiver| *receiver == subscriber).or(target.put_by);
         }
         if target.route.connection().is_some() && is_guest {
             let message = "only the account that owns the bus can add a target that uses one of its connections";
