@@ -27,7 +27,11 @@ SPARE_IDLE_SHARE = 0.1
 # Seconds in a long run, by the start of the name.
 LONGEST_TESTS = {"deploy::release::": 2_400, "clients::": 300, "providers::outage::": 300, "crash::": 120}
 # These get a multiple of the time limit, because each runs a whole suite.
-LIMIT_FACTORS = {"clients::python": 3}
+LIMIT_FACTORS = {
+    "clients::python": 3,
+    "sequences::partial_denies_hold": 2,
+    "sequences::the_denies_of_the_manual_hold": 3,
+}
 RUNS_ALONE = (
     # The scripts that come with these recorded folders have fixed time limits, so they run first, and nothing beside.
     "releases::recorded_folders::format_2_is_fully_readable",
