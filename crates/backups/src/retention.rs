@@ -30,6 +30,8 @@ pub struct Retention {
     pub unlisted: Vec<String>,
     /// A backup that lists one of these parts is not whole.
     pub damaged: Vec<String>,
+    /// The newest whole backup among these stays, however old it is.
+    pub preferred: BTreeSet<String>,
 }
 
 /// What has stayed.
@@ -43,6 +45,8 @@ pub struct Remains {
     pub locked_count: u64,
     /// The first of those refusals.
     pub refusal: String,
+    /// The one of [`Retention::preferred`] that has stayed.
+    pub preferred: Option<String>,
 }
 
 /// Deletes all that need not stay. A backup whose index is locked keeps its parts.
@@ -59,19 +63,22 @@ pub async fn prune(store: &Store, series: &Series, rule: Retention, read: ReadIn
     let (first_new, mut remains) = (series.index(rule.before), Remains::default());
     let mut newest_closed: Option<String> = None;
     for name in top.keys().rev() {
+        let preferred = (remains.preferred.is_none() && rule.preferred.contains(name)).then(|| name.clone());
         if name.strip_suffix(PARTIAL_END).is_some_and(|name| series.has_index(name) && *name < *first_new) {
             old.push(name);
         } else if !series.has_index(name) {
             continue;
-        } else if whole >= rule.keep && *name < first_new {
+        } else if whole >= rule.keep && *name < first_new && preferred.is_none() {
             old.push(name);
         } else {
             let Some(own) = parts_of(store, name, read).await? else {
                 newest_closed = newest_closed.max(Some(name.clone()));
+                remains.preferred = remains.preferred.or(preferred);
                 continue;
             };
             if own.iter().all(|part| is_present(&parts, part) && !rule.damaged.contains(&part.name)) {
                 whole += usize::from(*name < first_new);
+                remains.preferred = remains.preferred.or(preferred);
             } else {
                 tracing::warn!(
                     backup = name,

@@ -102,7 +102,7 @@ impl Place {
     }
 
     async fn prune(&self, keep: usize, before: u64) -> Result<Remains, Error> {
-        let rule = Retention { keep, before: day(before), unlisted: self.unlisted.names(), damaged: Vec::new() };
+        let rule = Retention { keep, before: day(before), unlisted: self.unlisted.names(), ..Retention::default() };
         prune(&self.store, &self.series, rule, &|index| read_index(index).map(Some)).await
     }
 
@@ -174,7 +174,7 @@ async fn a_backup_with_a_part_that_cannot_be_repaired_is_reported_and_not_counte
     let (damaged, repaired) = (place.parts(&indexes[1]).await, place.parts(&indexes[2]).await);
     findings.add_damage(&[damaged[0].name.clone(), repaired[0].name.clone()], &repaired, day(3));
     for (keep, kept, spoiled) in [(2, "a b c", &indexes[1][..]), (1, "c", "")] {
-        let rule = Retention { keep, before: day(4), unlisted: Vec::new(), damaged: findings.damaged.clone() };
+        let rule = Retention { keep, before: day(4), damaged: findings.damaged.clone(), ..Retention::default() };
         findings = findings.with_remains(
             prune(&place.store, &place.series, rule, &|index| read_index(index).map(Some)).await.unwrap(),
         );
@@ -221,6 +221,19 @@ async fn a_backup_without_its_parts_does_not_replace_a_whole_one() {
     fs::write(place.path(&newest), "damaged").unwrap();
     assert!(place.prune(1, 4).await.unwrap_err().text.contains(&newest));
     assert_eq!(place.indexes().await.len(), 2);
+}
+
+#[tokio::test]
+async fn the_newest_whole_backup_of_the_preferred_ones_stays() {
+    let place = Place::new();
+    for (on, letters) in [(1, "a"), (2, "b"), (3, "c"), (4, "d"), (5, "e")] {
+        place.back_up(on, letters, false).await;
+    }
+    let indexes = place.indexes().await;
+    let (preferred, damaged) = (indexes[..3].iter().cloned().collect(), place.parts(&indexes[2]).await.remove(0).name);
+    let rule = Retention { keep: 1, before: day(6), preferred, damaged: vec![damaged], ..Retention::default() };
+    let remains = prune(&place.store, &place.series, rule, &|index| read_index(index).map(Some)).await.unwrap();
+    assert_eq!((place.contents().await.0.as_str(), remains.preferred.as_ref()), ("b c e", Some(&indexes[1])));
 }
 
 #[tokio::test]

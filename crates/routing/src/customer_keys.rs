@@ -186,16 +186,16 @@ impl CustomerKeys {
         }
     }
 
-    /// Unwraps a data key under each version of each enabled key. Returns why the first that fails cannot be used.
+    /// Unwraps and discards a data key under each version of each key that is enabled, or can be enabled again. Returns
+    /// why the first that fails cannot be used.
     pub async fn first_unusable(&self, view: &View) -> Option<String> {
-        let mut tried = BTreeSet::new();
+        let (cluster, mut tried) = (view.cluster.as_ref()?.id, BTreeSet::new());
         for (id, stored) in view.keys.data_keys() {
-            let is_enabled = view.keys.wrapping_key(id).is_some_and(|key| key.check_enabled().is_ok());
-            if is_enabled
+            if let Some(key) = view.keys.wrapping_key(id).filter(|key| !key.spec.state().is_final())
                 && tried.insert(stored.wrapped_by)
-                && let Err(error) = self.data_key(view, id).await
+                && let Err(error) = self.fetch(cluster, key, id, stored).await
             {
-                return Some(error.to_string());
+                return Some(KeyError::unavailable(&key.name, &error).to_string());
             }
         }
         None

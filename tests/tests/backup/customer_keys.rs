@@ -32,14 +32,18 @@ fn has_state(daemon: &Daemon, key: &str, state: &str) -> Outcome<bool> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verify_needs_the_key_of_an_empty_queue() -> Outcome {
+async fn verify_needs_the_key_of_an_empty_queue_even_if_it_is_disabled() -> Outcome {
     let daemon = Daemon::start(&Options::small())?;
     run_json(&daemon, &["encryption-key", "create", "k"])?;
     run_json(&daemon, &["queue", "create", "q", "--kms-key-identifier", "k"])?;
-    let backup = TestBackup::create(&daemon, &daemon.home().join("keys.backup"))?;
-    let without = backup.run("verify", &[])?;
-    ensure!(without.code != Some(0) && without.errors.contains("`k`"), "{without:?}");
-    backup.verify(&[&format!("--set=keys.folder={}", daemon.home().join("keys/managed").display())]).map(drop)
+    for verb in ["enable", "disable", "schedule-deletion"] {
+        run_json(&daemon, &["encryption-key", verb, "k"])?;
+        let backup = TestBackup::create(&daemon, &daemon.home().join(format!("{verb}.backup")))?;
+        let without = backup.run("verify", &[])?;
+        ensure!(without.code != Some(0) && without.errors.contains("`k`"), "{verb}: {without:?}");
+        backup.verify(&[&format!("--set=keys.folder={}", daemon.home().join("keys/managed").display())])?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use bascule_api::admin::v1::{DescribeClusterRequest, ScheduledBackups};
 use bascule_tests::backup::TestBackup;
+use bascule_tests::binaries::Program;
 use bascule_tests::chance::now_s;
 use bascule_tests::client::{Client, entry};
 use bascule_tests::command::{run, run_json, run_with_context};
@@ -198,6 +200,27 @@ async fn a_locked_backup_stays_whole_until_it_can_be_deleted() -> Outcome {
     state_with(&client, "the deletion", |it| it.locked_objects == 0).await?;
     ensure!(oldest.run("verify", &access)?.errors.contains("404"));
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_without_a_recovery_key_keeps_the_last_backup_that_has_one() -> Outcome {
+    let (mut daemon, home) = (Daemon::start(&Options::default().set("node.groups=1"))?, tempfile::tempdir()?);
+    let key = daemon.home().join("recovery.key");
+    let printed = Command::new(Program::Daemon.find()?).args(["recovery-key", "create"]).arg(&key).output()?.stdout;
+    let printed = String::from_utf8(printed)?;
+    let public = format!("keys.recovery_public_key={}", printed.split('"').nth(1).context("no public key")?);
+    let location = format!("backup.location={}", home.path().display());
+    let kept = back_up(&mut daemon, &[&location, &public, "backup.interval=365d"], "").await?.last_verified;
+    back_up(&mut daemon, &[&location, "backup.interval=2s", "backup.keep=2"], &kept).await?;
+    let client = Client::operator(&daemon).await?;
+    for _ in 0..3 {
+        next_backup(&client).await?;
+    }
+    state_with(&client, "the reason", |it| it.failure.contains(&kept)).await?;
+    TestBackup { file: kept.clone().into(), root_key: daemon.home().join("keys/root.key") }.verify(&[])?;
+    fs::remove_file(&kept)?;
+    next_backup(&client).await?;
+    state_with(&client, "a backup without a failure", |it| it.failure.is_empty()).await.map(drop)
 }
 
 #[tokio::test(flavor = "multi_thread")]

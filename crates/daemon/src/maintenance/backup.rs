@@ -42,7 +42,7 @@ pub enum BackupVerb {
         /// Succeed even if archives in the backup lack events.
         #[arg(long)]
         allow_archive_gaps: bool,
-        /// Succeed even if the customer-managed keys of some payloads are missing.
+        /// Succeed even if customer-managed keys are missing.
         #[arg(long)]
         allow_missing_keys: bool,
     },

@@ -131,10 +131,10 @@ async fn read_back(
     let report = BackupReport { decrypted_payloads, payloads_without_key, missing_archived_events, ..reader.report() };
     let missing = match check.missing {
         Some((count, why)) => Some(format!("{count} of its payloads cannot be decrypted: {why}")),
-        // A connection or an empty queue needs its key too.
+        // A connection or an empty queue needs its key too, and so does data whose key is disabled.
         None => {
             let why = bootstrap.payload_crypto.customer_keys().first_unusable(&view).await;
-            why.map(|why| format!("it has an enabled key that cannot be used: {why}"))
+            why.map(|why| format!("it has a key that cannot be used: {why}"))
         }
     };
     let missing_keys = missing.map(|what| {

@@ -113,10 +113,32 @@ impl Run<'_> {
         .await?;
         let pruned = self.prune(&series, self.state.keep - 1, &findings).await;
         let remains = pruned.map_err(|why| format!("it is complete, but older ones cannot be deleted: {why}"))?;
-        match findings.clone().with_remains(remains) {
-            same if same == findings => Ok(()),
-            changed => self.record(|old| BackupRecord { findings: Some(changed), ..old }).await,
+        let (preferred, changed) = (remains.preferred.clone(), findings.clone().with_remains(remains));
+        if changed != findings {
+            self.record(|old| BackupRecord { findings: Some(changed), ..old }).await?;
         }
+        preferred.map_or(Ok(()), |name| {
+            Err(format!(
+                "it is complete, but no recovery key opens it, because the node that made it lacks \
+                 `keys.recovery_public_key`. Set that on all nodes, or delete `{}`, which is kept as the last one with \
+                 a recovery key",
+                self.state.location.join(&name)
+            ))
+        })
+    }
+
+    /// If this node has no recovery key, returns the backups that have one. They may be all that the owner can open.
+    async fn with_recovery_key(&self, series: &Series) -> Result<BTreeSet<String>, bascule_backups::Error> {
+        let mut found = BTreeSet::new();
+        if self.state.recovery_key_id.is_none() {
+            for name in self.store.list("").await?.into_keys().filter(|name| series.has_index(name)) {
+                let index = self.store.get(&name).await?;
+                if BackupHeader::read(&mut &index[..]).is_ok_and(|(header, _)| !header.root_keys.is_empty()) {
+                    found.insert(name);
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// Returns the root key and the parts of the newest backup. If that cannot be decrypted, the next is a full one.
@@ -144,6 +166,7 @@ impl Run<'_> {
             before: self.started,
             unlisted: self.unlisted.names(),
             damaged: findings.damaged.clone(),
+            preferred: self.with_recovery_key(series).await.map_err(|error| error.text)?,
         };
         retention::prune(self.store, series, rule, &read).await.map_err(|error| error.text)
     }

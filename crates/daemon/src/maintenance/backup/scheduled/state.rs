@@ -45,7 +45,7 @@ pub struct ScheduleState {
     pub(super) cluster: ClusterId,
     pub(super) timetable: Timetable,
     index_key: Arc<IndexKey>,
-    recovery_key_id: Option<String>,
+    pub(super) recovery_key_id: Option<String>,
     views: Weak<ViewStore>,
     clock: Arc<dyn Clock>,
     /// When this node started, from which the first backup is awaited.
