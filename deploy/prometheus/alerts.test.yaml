@@ -309,6 +309,7 @@ tests:
   - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="idle", outcome="delivered"}', values: '0x60'}
   - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="new", outcome="unmatched"}', values: '_x48 1x12'}
   - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="new", outcome="delivered"}', values: '_x48 0x12'}
+  - {series: 'bascule_pipe_records_total{job="bascule", instance="a", account="1", pipe="late", outcome="deleted_unread"}', values: '0x54 4x6'}
   # Moving to another node does not start the wait again.
   - {series: 'bascule_pipe_failing_records{job="bascule", instance="a", account="1", pipe="moved"}', values: '_x40 1x9 stale'}
   - {series: 'bascule_pipe_failing_records{job="bascule", instance="b", account="1", pipe="moved"}', values: '_x50 1x10'}
@@ -323,5 +324,6 @@ tests:
     - {labels: '{alertname="BasculePipeRecordsFailing", pipe="failing"}', value: 1}
     - {labels: '{alertname="BasculePipeRecordsFailing", pipe="moved"}', value: 1}
     - {labels: '{alertname="BasculePipeBehind", pipe="slow"}', value: 1}
+    - {labels: '{alertname="BasculePipeRecordsLost", pipe="late"}', value: 1}
     - {labels: '{alertname="BasculePipeRecordsUnmatched", pipe="dropping"}', value: 1}
     - {labels: '{alertname="BasculePipeRecordsUnmatched", pipe="new"}', value: 1}

@@ -108,6 +108,12 @@ groups:
         (bascule_pipe_records_total unless bascule_pipe_records_total offset 10m)
           and on (job, instance) (bascule_build_info offset 10m or bascule_uptime_seconds < 600)
         or increase(bascule_pipe_records_total[10m]))
+  - alert: BasculePipeRecordsLost
+    expr: pipe:records:increase10m{outcome="deleted_unread"} > 0
+    labels: {severity: warning}
+    annotations:
+      summary: The source of pipe {{ $labels.pipe }} has deleted records before the pipe read them.
+      runbook_url: docs/troubleshooting.md#pipe-behind
   - alert: BasculePipeRecordsUnmatched
     expr: >
       pipe:records:increase10m{outcome="unmatched"} > 0

@@ -2424,8 +2424,10 @@ type GetPipeStatusResponse struct {
 	FailingCount uint64 `protobuf:"varint,16,opt,name=failing_count,json=failingCount,proto3" json:"failing_count,omitempty"`
 	// The last 20 records that went to the dead-letter queue, newest first. Their `since` is when they went.
 	RecentDeadLetters []*FailingRecord `protobuf:"bytes,17,rep,name=recent_dead_letters,json=recentDeadLetters,proto3" json:"recent_dead_letters,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The records that a NATS stream is known to have deleted before the pipe read them.
+	DeletedUnread uint64 `protobuf:"varint,18,opt,name=deleted_unread,json=deletedUnread,proto3" json:"deleted_unread,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *GetPipeStatusResponse) Reset() {
@@ -2575,6 +2577,13 @@ func (x *GetPipeStatusResponse) GetRecentDeadLetters() []*FailingRecord {
 		return x.RecentDeadLetters
 	}
 	return nil
+}
+
+func (x *GetPipeStatusResponse) GetDeletedUnread() uint64 {
+	if x != nil {
+		return x.DeletedUnread
+	}
+	return 0
 }
 
 // A record that a pipe could not deliver yet.
@@ -2902,7 +2911,7 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x04pipe\x18\x01 \x01(\v2\x10.bascule.v1.PipeB\x04\xd0\xc1\x18\x01R\x04pipe\x12#\n" +
 	"\rcontrol_index\x18\x0f \x01(\x04R\fcontrolIndex\"4\n" +
 	"\x14GetPipeStatusRequest\x12\x1c\n" +
-	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\"\x85\x06\n" +
+	"\x04name\x18\x01 \x01(\tB\b\xf0\xc1\x18\x01\xf8\xc1\x18\x01R\x04name\"\xac\x06\n" +
 	"\x15GetPipeStatusResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12.\n" +
 	"\x06health\x18\x02 \x01(\x0e2\x16.bascule.v1.PipeHealthR\x06health\x12\x18\n" +
@@ -2922,7 +2931,8 @@ const file_bascule_v1_pipes_proto_rawDesc = "" +
 	"\x0flast_error_time\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\rlastErrorTime\x12B\n" +
 	"\x0ffailing_records\x18\x0f \x03(\v2\x19.bascule.v1.FailingRecordR\x0efailingRecords\x12#\n" +
 	"\rfailing_count\x18\x10 \x01(\x04R\ffailingCount\x12I\n" +
-	"\x13recent_dead_letters\x18\x11 \x03(\v2\x19.bascule.v1.FailingRecordR\x11recentDeadLettersB\n" +
+	"\x13recent_dead_letters\x18\x11 \x03(\v2\x19.bascule.v1.FailingRecordR\x11recentDeadLetters\x12%\n" +
+	"\x0edeleted_unread\x18\x12 \x01(\x04R\rdeletedUnreadB\n" +
 	"\n" +
 	"\b_backlog\"\xa2\x01\n" +
 	"\rFailingRecord\x12\x12\n" +

@@ -116,6 +116,8 @@ async fn messages_that_the_streams_limit_has_deleted_are_counted() -> Outcome {
     nats.server.produce(&["2", "3", "4", "5", "6", "7", "8"])?;
     cli(&daemon, "pipe start p")?;
     client.pipe_until("p", |it| it.delivered == 3 && it.problem.contains("deleted at least 4 of")).await?;
+    let is_counted = |(name, count): (&String, &f64)| name.contains("deleted_unread") && count.to_string() == "4";
+    assert!(daemon.metrics()?.iter().any(is_counted));
     daemon.end()
 }
 

@@ -52,7 +52,7 @@ pub(crate) fn register(meter: &Meter, board: &Arc<Board>, clock: &Arc<dyn Clock>
     let board = Arc::clone(board);
     let records = meter.u64_observable_counter("bascule.pipe.records").with_description(
         "Records of a `pipe` of an `account`, by `outcome`: `delivered`, `unmatched` by the target bus, `filtered`, \
-         `dead_letter`, or `failed` for each failed attempt.",
+         `dead_letter`, `deleted_unread` by the source, or `failed` for each failed attempt.",
     );
     let records = records.with_callback(move |counter| {
         board.for_each(|pipe, status| {
@@ -61,6 +61,7 @@ pub(crate) fn register(meter: &Meter, board: &Arc<Board>, clock: &Arc<dyn Clock>
                 ("unmatched", status.unmatched),
                 ("filtered", status.filtered),
                 ("dead_letter", status.dead_letters),
+                ("deleted_unread", status.deleted_unread),
                 ("failed", status.failed_attempts),
             ] {
                 counter.observe(count, &[labels(pipe), vec![KeyValue::new("outcome", outcome)]].concat());

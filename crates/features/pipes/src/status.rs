@@ -90,8 +90,6 @@ pub(crate) struct Reporter {
     unresolved: Option<String>,
     /// Why some records wait in the source.
     delay: Option<String>,
-    /// How many records the source has deleted before the pipe read them.
-    deleted_unread: u64,
     /// Since when this node may not deliver, and whether its disk is the reason.
     node_wait: Option<(BootMillis, bool)>,
     /// The oldest record by the source's last count, or when the last session ended.
@@ -112,7 +110,6 @@ impl Reporter {
             blocked: None,
             unresolved: None,
             delay: None,
-            deleted_unread: 0,
             node_wait: None,
             oldest: None,
             waiting_since: None,
@@ -202,7 +199,7 @@ impl Reporter {
                 count,
                 "the source of a pipe has deleted records before they were read; raise its limits"
             );
-            self.deleted_unread = self.deleted_unread.saturating_add(count);
+            self.status.deleted_unread = self.status.deleted_unread.saturating_add(count);
             self.note_error(&deletion(count));
         }
         self.unresolved.take_if(|_| backlog.records == 0);
@@ -248,7 +245,7 @@ impl Reporter {
                 (PipeHealth::Retrying, why.to_owned())
             }
             _ if !self.has_read => (PipeHealth::Starting, String::new()),
-            _ if self.deleted_unread > 0 => (PipeHealth::Ok, deletion(self.deleted_unread)),
+            _ if self.status.deleted_unread > 0 => (PipeHealth::Ok, deletion(self.status.deleted_unread)),
             _ if self.status.unmatched > 0 && self.status.unmatched == self.status.delivered => {
                 (PipeHealth::Ok, "the bus has dropped every record, because no rule or archive matched it".to_owned())
             }
@@ -287,6 +284,16 @@ impl Reporter {
 
 impl Drop for Reporter {
     fn drop(&mut self) {
-        self.board.0.lock().remove(&self.pipe.stored.uid);
+        let last = self.board.0.lock().remove(&self.pipe.stored.uid);
+        // A source with limits can delete them before they are read again, and no later status would know of them.
+        if let Some((_, status)) = last.filter(|(_, status)| status.failing_count > 0) {
+            let records: Vec<&str> = status.failing_records.iter().map(|record| record.name.as_str()).collect();
+            tracing::warn!(
+                pipe = self.pipe.arn_text(),
+                count = status.failing_count,
+                ?records,
+                "a pipe stops on this node while records fail; they are tried again only if the source still has them"
+            );
+        }
     }
 }
