@@ -92,14 +92,14 @@ pub fn old_keys(response: &DescribeClusterResponse) -> Option<String> {
     })
 }
 
-/// Names the nodes that cannot reach a target that others reach, if there are any.
+/// Names the nodes whose calls to a target fail while those of others succeed, if there are any.
 #[must_use]
 pub fn failing_nodes(target: &TargetDelivery) -> Option<String> {
     let nodes: Vec<String> = target.failing_node_ids.iter().map(|id| format!("node {id}")).collect();
     (!nodes.is_empty()).then(|| {
         format!(
-            "{} cannot reach target `{}`, although other nodes can, so some of its events are slower: check the network \
-             and the section `[delivery]` of the configuration there, or run `bascule cluster drain`",
+            "the calls of {} to target `{}` fail, although those of other nodes succeed: check the network, the target's \
+             allow-list and the section `[delivery]` of the configuration there, or run `bascule cluster drain`",
             nodes.join(" and "),
             target.target_id
         )

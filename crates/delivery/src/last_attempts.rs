@@ -32,7 +32,9 @@ impl AttemptTracker {
     pub(crate) fn record(&self, target: Uid, attempted: &AttemptOutcome, now: Millis) {
         match attempted {
             AttemptOutcome::Accepted | AttemptOutcome::Settled => {
-                self.targets.lock().entry(target).or_default().succeeded_ms = now.0
+                let mut targets = self.targets.lock();
+                let last = targets.entry(target).or_default();
+                (last.succeeded_ms, last.failures_in_a_row, last.failing_since_ms) = (now.0, 0, 0);
             }
             AttemptOutcome::Failed { code, message, .. }
             | AttemptOutcome::Unreachable { code, message, .. }
@@ -54,7 +56,11 @@ impl AttemptTracker {
         let (error_code, error_message) = (code.as_str().to_owned(), message.stored());
         let mut targets = self.targets.lock();
         let last = targets.entry(target).or_default();
+        if last.failures_in_a_row == 0 || last.error_code != error_code {
+            (last.failures_in_a_row, last.failing_since_ms) = (0, now.0);
+        }
         (last.failed_ms, last.error_code, last.error_message) = (now.0, error_code, error_message);
+        last.failures_in_a_row = last.failures_in_a_row.saturating_add(1);
     }
 
     pub(crate) fn set_relayed(&self, target: Uid, is_relayed: bool) {
@@ -67,5 +73,25 @@ impl AttemptTracker {
 
     pub(crate) fn forget_deleted(&self, view: &View) {
         self.targets.lock().retain(|target, _| view.lane(*target).is_some());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_success_or_another_error_ends_the_failures_in_a_row() {
+        let (tracker, refused) = (AttemptTracker::default(), |code| AttemptOutcome::refused(code, "no".to_owned()));
+        for (now, attempted, expected) in [
+            (1, refused(DeadLetterCode::NoResource), (1, 1)),
+            (2, refused(DeadLetterCode::NoResource), (2, 1)),
+            (3, AttemptOutcome::Accepted, (0, 0)),
+            (4, refused(DeadLetterCode::NoResource), (1, 4)),
+            (5, refused(DeadLetterCode::SdkClientError), (1, 5)),
+        ] {
+            tracker.record(Uid(1), &attempted, Millis(now));
+            assert_eq!(tracker.get(Uid(1)).map(|it| (it.failures_in_a_row, it.failing_since_ms)), Some(expected));
+        }
     }
 }

@@ -385,6 +385,9 @@ impl LeaderQueries for LocalQueries {
                 let known_since_ms = attempts.known_since(group).unwrap_or_else(|| self.0.clock.wall()).0;
                 last = Some(LastAttempts { has_retries, known_since_ms, ..last.unwrap_or_default() });
             }
+            if !has(Feature::RepeatedFailures) {
+                last = last.map(|last| LastAttempts { failures_in_a_row: 0, failing_since_ms: 0, ..last });
+            }
             let last_attempts =
                 last.filter(|_| has(Feature::LastAttempts)).map(|last| LastAttempts { is_breaker_open, ..last });
             Ok(TargetBacklog { last_attempts, ..stored })

@@ -128,6 +128,8 @@ pub enum Feature {
     HandlerErrors,
     /// The origins of events and their attempts in Raft entries, and questions about events and metrics to all nodes.
     History,
+    /// A replay keeps the names of the rules that were disabled or lost a target while it ran.
+    InterruptedRules,
     /// Certificates and sessions are on record, only those outlast a removal, and exposed keys have a deadline.
     IssuedCredentials,
     /// Logins to Kafka with SASL extensions, and with AWS credentials.
@@ -189,6 +191,8 @@ pub enum Feature {
     Regions,
     /// A node that cannot reach a target has another node make its calls.
     RelayedCalls,
+    /// A node reports since when, and how often in a row, its calls to a target have failed.
+    RepeatedFailures,
     /// Replays.
     Replays,
     /// Children, versions and secrets of generic resources, and their references to other accounts.
@@ -324,7 +328,7 @@ impl Feature {
             Self::BacklogFollowsTarget | Self::DeliveryDeduplication | Self::DestinationOrder => 4,
             Self::ForwardedTokens | Self::OlderReceipts | Self::PartitionKeysOfAnyText => 4,
             Self::Rewrapping => 4,
-            Self::IssuedCredentials => 4,
+            Self::InterruptedRules | Self::IssuedCredentials | Self::RepeatedFailures => 4,
             Self::BacklogOrder | Self::BrokenLinks | Self::DeferredIndex | Self::RelayedCalls => 4,
             Self::AccountIsolation | Self::DenyCoversCopies | Self::ReceiversOwnDeliveries | Self::StoredLogouts => 4,
             Self::FifoGroups | Self::Growth | Self::WaitingReceives => 4,

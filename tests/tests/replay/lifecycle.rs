@@ -91,7 +91,32 @@ async fn a_replay_waits_while_its_rule_has_lost_its_targets() -> Outcome {
     until(&it.client, |replay| replay.state_reason.contains("whose targets were removed")).await?;
     it.cli("replay resume again --rate-limit-per-second 5000", 0)?;
     it.cli("target put --rule inbox --id inbox --arn inbox", 0)?;
-    assert_eq!(replayed(&until(&it.client, is_completed).await?), 400);
+    let completed = until(&it.client, is_completed).await?;
+    assert_eq!((replayed(&completed), completed.state_reason.as_str()), (400, ""));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replay_names_the_rules_that_it_has_not_waited_for() -> Outcome {
+    let mut it = Fixture::start().await?;
+    for rule in ["deleted", "disabled", "halved", "untouched"] {
+        it.client.queued(rule, REPLAYED).await?;
+    }
+    it.cli("target put --rule halved --id second --arn untouched", 0)?;
+    start_slowly(&it).await?;
+    it.cli("target remove --rule deleted --id deleted", 0)?;
+    it.cli("rule delete deleted", 0)?;
+    it.cli("rule disable disabled", 0)?;
+    it.cli("rule enable disabled", 0)?;
+    it.cli("replay pause again --wait", 0)?;
+    it.daemon.restart()?;
+    it.client = Client::operator(&it.daemon).await?;
+    it.cli("replay resume again", 0)?;
+    it.cli("replay pause again --wait", 0)?;
+    it.cli("target remove --rule halved --id second", 0)?;
+    it.cli("replay resume again --rate-limit-per-second 5000", 0)?;
+    let reason = until(&it.client, is_completed).await?.state_reason;
+    assert!(reason.ends_with("may have missed events: deleted, disabled, halved."), "{reason}");
     Ok(())
 }
 

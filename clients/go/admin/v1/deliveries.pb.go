@@ -242,7 +242,7 @@ type TargetDelivery struct {
 	LastErrorMessage string `protobuf:"bytes,13,opt,name=last_error_message,json=lastErrorMessage,proto3" json:"last_error_message,omitempty"`
 	// When that attempt failed, if known.
 	LastErrorTime *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=last_error_time,json=lastErrorTime,proto3" json:"last_error_time,omitempty"`
-	// The nodes that cannot reach the target although others can. Another node makes their calls, or their events wait.
+	// The nodes that cannot reach the target, or that it refuses, although the calls of other nodes succeed.
 	FailingNodeIds []uint64 `protobuf:"varint,16,rep,packed,name=failing_node_ids,json=failingNodeIds,proto3" json:"failing_node_ids,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache

@@ -6,6 +6,7 @@
 
 mod cleanup;
 mod coordinator;
+mod interruptions;
 mod source;
 mod status;
 mod step;
@@ -76,7 +77,7 @@ impl ReplayService {
     /// The groups that this node leads and that have work for a replay in this state, with their terms.
     fn groups_with_work(&self, state: ReplayState) -> Vec<(GroupId, u64)> {
         let mut groups = Vec::new();
-        if !state.is_finished() && state != ReplayState::Paused {
+        if !state.is_finished() {
             groups.extend(self.context.propose.control_term().map(|term| (GroupId::CONTROL, term)));
         }
         if state.is_running() {

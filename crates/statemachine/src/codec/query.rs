@@ -337,6 +337,12 @@ pub struct LastAttempts {
     /// Whether this node cannot reach the target, and has another node make its calls. Since feature level 4.
     #[prost(bool, tag = "8")]
     pub is_relayed: bool,
+    /// The failures since the last success. Since feature level 4.
+    #[prost(uint32, tag = "9")]
+    pub failures_in_a_row: u32,
+    /// Time of the first of them in Unix milliseconds. Since feature level 4.
+    #[prost(uint64, tag = "10")]
+    pub failing_since_ms: u64,
 }
 
 /// The result of looking up an event.

@@ -112,6 +112,9 @@ pub struct ReplayRecord {
     /// Who started it. `None` if that was below feature level 3.
     #[prost(message, optional, tag = "21")]
     pub starter: Option<Starter>,
+    /// The first rules, by name, that were disabled or lost a target while it ran. Since feature level 4.
+    #[prost(string, repeated, tag = "22")]
+    pub interrupted_rules: Vec<String>,
 }
 
 impl ReplayRecord {

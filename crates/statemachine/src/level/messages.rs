@@ -60,6 +60,7 @@ levels! {
     struct query::LastAttempts: LastAttempts {
         succeeded_ms, failed_ms, error_code, error_message, is_breaker_open: TargetControls,
         has_retries: TargetRecovery, known_since_ms: TargetRecovery, is_relayed: RelayedCalls,
+        failures_in_a_row: RepeatedFailures, failing_since_ms: RepeatedFailures,
     };
     struct query::EventLookupMessage: Base { tracked };
     struct query::TrackedEventMessage: Base { row, deliveries };
@@ -70,7 +71,7 @@ levels! {
     struct replay::ReplayRecord: Replays {
         description, source_arn, archive, bus_arn, bus, from_ms, to_ms, rule_arns, rules, target_id, target, event_ids,
         rate_per_second, dry_run, request_id, state as replay::ReplayState, reason, counts, remaining_s, ended_ms,
-        starter: DenyEverywhere,
+        starter: DenyEverywhere, interrupted_rules: InterruptedRules,
     };
     struct starter::Starter: DenyEverywhere { arn, id, role_arn, issued_ms, source_identity, tags, address };
 }

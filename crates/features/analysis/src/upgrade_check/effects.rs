@@ -159,6 +159,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
     ),
     (Feature::Growth, ON_REQUEST),
     (Feature::HandlerErrors, ON_REQUEST),
+    (Feature::InterruptedRules, ON_REQUEST),
     (
         Feature::IssuedCredentials,
         &[behavior(
@@ -240,6 +241,7 @@ pub(super) const EFFECTS: &[(Feature, &[Effect])] = &[
             "Give all nodes the same section `[delivery]`.",
         )],
     ),
+    (Feature::RepeatedFailures, ON_REQUEST),
     (
         Feature::ReusableRequestIds,
         &[behavior(

@@ -10,6 +10,7 @@ use bascule_delivery::context::DeliveryContext;
 use bascule_delivery::limits::VIEW_LIMIT_MS;
 use bascule_model::uid::GroupId;
 use bascule_statemachine::codec::control;
+use bascule_statemachine::codec::replay::{ReplayRecord, ReplayState};
 use bascule_statemachine::codec::shard::replay::{ControlReplay, ReplayProgress};
 use bascule_statemachine::codec::shard::{Command, Kind};
 use bascule_statemachine::ports::propose::ControlChange;
@@ -17,6 +18,7 @@ use bascule_statemachine::shard::reply::Reply;
 use bascule_view::Resource;
 use bascule_view::replay::{self, KIND, Replay};
 
+use crate::replay::interruptions::Interruptions;
 use crate::replay::status::{self, Estimator};
 
 const INTERVAL: Duration = Duration::from_millis(500);
@@ -24,12 +26,18 @@ const INTERVAL: Duration = Duration::from_millis(500);
 /// Runs until the replay has finished.
 pub(super) async fn run(context: Arc<DeliveryContext>, started: Arc<Resource>, term: u64) {
     let mut known: BTreeMap<GroupId, ReplayProgress> = BTreeMap::new();
-    let mut estimator = Estimator::default();
+    let (mut estimator, mut interruptions) = (Estimator::default(), Interruptions::default());
     loop {
         let view = context.view_store.current();
         let resource = view.resource(KIND, started.account, &started.name).filter(|it| it.uid == started.uid);
         let replay = resource.and_then(|it| Replay::of(it).ok()).filter(|it| !it.record.state().is_finished());
         let (Some(replay), Some(cluster)) = (replay, &view.cluster) else { return };
+        interruptions.observe(&replay.record, &view);
+        if replay.record.state() == ReplayState::Paused {
+            store(&context, term, &replay, &interruptions.added_to(&replay.record)).await;
+            tokio::time::sleep(INTERVAL).await;
+            continue;
+        }
         let failure = replay.failure(&view);
         let runs = failure.is_none() && replay.record.state().is_running();
         let before: Vec<_> = cluster.groups.iter().map(|group| known.entry(*group).or_default().clone()).collect();
@@ -44,16 +52,23 @@ pub(super) async fn run(context: Arc<DeliveryContext>, started: Arc<Resource>, t
         let replies = join_all(calls).await;
         known.extend(cluster.groups.iter().zip(&replies).filter_map(|(group, reply)| Some((*group, reply.clone()?))));
         // A group also reports that it is done if the archive was deleted in the meantime.
-        if replay.failure(&context.view_store.current()) == failure {
+        let view = context.view_store.current();
+        if replay.failure(&view) == failure {
+            interruptions.observe(&replay.record, &view);
+            let old = interruptions.added_to(&replay.record);
             let now = context.propose.time(GroupId::CONTROL, term);
             let progress: Option<Vec<ReplayProgress>> = replies.into_iter().collect();
-            let mut record = status::updated(&replay.record, progress.as_deref(), failure, now);
+            let mut record = status::updated(&old, progress.as_deref(), failure, now);
             record.remaining_s = estimator.remaining_s(&record, context.clock.boot());
-            if record != replay.record {
-                write(&context, term, &replay.resource, replay::put_command(&started.name, &record, false)).await;
-            }
+            store(&context, term, &replay, &record).await;
         }
         tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+async fn store(context: &DeliveryContext, term: u64, replay: &Replay, record: &ReplayRecord) {
+    if *record != replay.record {
+        write(context, term, &replay.resource, replay::put_command(&replay.resource.name, record, false)).await;
     }
 }
 

@@ -6,6 +6,8 @@ use bascule_model::time::{BootMillis, Millis};
 use bascule_statemachine::codec::replay::{ReplayRecord, ReplayState};
 use bascule_statemachine::codec::shard::replay::{ReplayCounts, ReplayProgress, RuleCount};
 
+use crate::replay::interruptions::NAMED_LIMIT_RULES;
+
 const COUNTED_LIMIT_RULES: usize = 300;
 const ESTIMATE_SAMPLES: usize = 40;
 
@@ -69,9 +71,7 @@ pub(super) fn updated(
     let (state, reason) = match (old.state(), failure) {
         (ReplayState::Cancelling, _) => (ReplayState::Cancelled, String::new()),
         (_, Some(failure)) => (ReplayState::Failed, failure.to_owned()),
-        _ if groups.iter().all(ReplayProgress::is_done) => {
-            (ReplayState::Completed, omissions(&counts, old.event_ids.len() as u64))
-        }
+        _ if groups.iter().all(ReplayProgress::is_done) => (ReplayState::Completed, omissions(&counts, old)),
         (ReplayState::Pausing | ReplayState::Paused, _) => (ReplayState::Paused, String::new()),
         _ if groups.iter().all(|group| group.step > 0) => (ReplayState::Running, waiting),
         (state, _) => (state, waiting),
@@ -80,7 +80,7 @@ pub(super) fn updated(
     ReplayRecord { state: state.into(), reason, counts, ended_ms, ..old.clone() }
 }
 
-fn omissions(counts: &ReplayCounts, chosen_events: u64) -> String {
+fn omissions(counts: &ReplayCounts, record: &ReplayRecord) -> String {
     let kinds = [
         (
             "Events that are missing from the archive or cannot be decrypted or matched, that a policy denies, or \
@@ -90,11 +90,20 @@ fn omissions(counts: &ReplayCounts, chosen_events: u64) -> String {
         ("Events that expired or were removed during the replay", counts.total.saturating_sub(counts.examined)),
         (
             "Event IDs that were not found or match no target",
-            chosen_events.saturating_sub(counts.replayed + counts.skipped),
+            (record.event_ids.len() as u64).saturating_sub(counts.replayed + counts.skipped),
         ),
     ];
     let found = kinds.iter().filter(|(_, count)| *count > 0);
-    found.map(|(what, count)| format!("{what}: {count}.")).collect::<Vec<_>>().join(" ")
+    let mut sentences: Vec<String> = found.map(|(what, count)| format!("{what}: {count}.")).collect();
+    let rules = &record.interrupted_rules;
+    if !rules.is_empty() {
+        sentences.push(format!(
+            "Rules that were disabled or lost a target during the replay, and may have missed events: {}{}.",
+            rules.join(", "),
+            if rules.len() >= NAMED_LIMIT_RULES { ", and perhaps more" } else { "" }
+        ));
+    }
+    sentences.join(" ")
 }
 
 /// Estimates the remaining time from recent samples of the number of examined events.
