@@ -7,7 +7,7 @@ use bascule_tests::Outcome;
 use bascule_tests::costs::{BATCH, Destination, Workload};
 
 /// For all three nodes together. Lower it when the path gets cheaper.
-const LIMIT_PER_EVENT: f64 = 140.0;
+const LIMIT_PER_EVENT: f64 = 115.0;
 const CALLS: u64 = 300;
 
 #[tokio::test(flavor = "multi_thread")]

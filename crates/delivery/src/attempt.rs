@@ -123,7 +123,7 @@ async fn deliver(
     let ready = Decrypted { view, lane, permit, delivery, binding, hops, accepted, payload, relay };
     let mut attempted = call_target(context, (group, term), start, ready, may_send, details).await;
     if let Some((message, key)) = attempted.failure_message().zip(key) {
-        message.protect(&context.crypto, &context.view_store.current(), binding.bus, key).await;
+        Box::pin(message.protect(&context.crypto, &context.view_store.current(), binding.bus, key)).await;
     }
     context.attempts.record(start.target, &attempted, context.clock.wall());
     (kind, attempted)
@@ -282,23 +282,33 @@ fn claim(view: &View, target: Uid, event: &StoredEvent) -> Claim {
     Claim { holder: target, account, accounts: Some(accounts), bytes }
 }
 
-/// Like [`load`], and also takes the memory for the event.
+/// Takes the memory for the event, and reads that unless it is `known`.
+///
+/// The futures that wait are boxed, because they would otherwise be copied with each attempt for a live event.
 async fn load_within_share(
     context: &DeliveryContext,
     group: GroupId,
     start: AttemptStart,
     known: Option<StoredEvent>,
 ) -> Result<(StoredEvent, HeldMemory<'_>), AttemptOutcome> {
-    let (event, loading) = load(context, group, start, known).await?;
-    let claim = claim(&context.view_store.current(), start.target, &event);
-    if let Some(memory) = context.shares.try_take(claim) {
-        return Ok((event, memory));
-    }
     // The wait lasts as long as the calls of slow targets, so it must hold nothing that other targets need.
-    drop((event, loading));
-    let memory =
-        context.shares.take(claim).await.ok_or_else(|| AttemptOutcome::internal("the node is shutting down"))?;
-    Ok((load(context, group, start, None).await?.0, memory))
+    let claim = {
+        let (event, _loading) = match known {
+            Some(event) => (event, None),
+            None => Box::pin(load(context, group, start)).await.map(|(event, permit)| (event, Some(permit)))?,
+        };
+        let claim = claim(&context.view_store.current(), start.target, &event);
+        if let Some(memory) = context.shares.try_take(claim) {
+            return Ok((event, memory));
+        }
+        claim
+    };
+    Box::pin(async move {
+        let memory =
+            context.shares.take(claim).await.ok_or_else(|| AttemptOutcome::internal("the node is shutting down"))?;
+        Ok((load(context, group, start).await?.0, memory))
+    })
+    .await
 }
 
 /// Returns the event with a permit, which limits the events in memory that do not count as payloads yet.
@@ -306,11 +316,7 @@ async fn load(
     context: &DeliveryContext,
     group: GroupId,
     start: AttemptStart,
-    known: Option<StoredEvent>,
 ) -> Result<(StoredEvent, SemaphorePermit<'_>), AttemptOutcome> {
-    if let Some(loaded) = known.and_then(|event| Some((event, context.loading.try_acquire().ok()?))) {
-        return Ok(loaded);
-    }
     let permit = context.loading.acquire().await.map_err(|_| AttemptOutcome::internal("the node is shutting down"))?;
     let rows = context.tables.view(group).map_err(AttemptOutcome::internal)?;
     let event = read::event(&*rows, start.sequence).map_err(AttemptOutcome::internal)?;

@@ -10,12 +10,13 @@ use bascule_authz::target_authz::acting_account;
 use bascule_model::ambient::{Clock, Entropy, Spawn};
 use bascule_model::target::Route;
 use bascule_model::time::BootMillis;
-use bascule_model::uid::{GroupId, Uid};
+use bascule_model::uid::{ControlIndex, GroupId, Uid};
 use bascule_routing::payload_crypto::PayloadCrypto;
 use bascule_routing::put::EventPublisher;
 use bascule_statemachine::ports::propose::Propose;
 use bascule_statemachine::ports::tables::Tables;
 use bascule_targets::invokers::Invokers;
+use bascule_targets::kind::Rate;
 use bascule_targets::kinds;
 use bascule_view::View;
 use bascule_view::store::ViewStore;
@@ -67,6 +68,14 @@ pub struct DeliveryContext {
     pub(crate) forbidden: Mutex<BTreeSet<Uid>>,
 }
 
+/// The rate limit that was looked up last. Most attempts follow one for the same target.
+#[derive(Default)]
+pub(crate) struct LastRate {
+    view: ControlIndex,
+    target: Uid,
+    rate: Option<Rate>,
+}
+
 impl DeliveryContext {
     /// Whether attempts may start: this node holds the lease for `term`, can write outcomes, and has a fresh view.
     pub fn may_attempt(&self, group: GroupId, term: u64) -> bool {
@@ -79,9 +88,19 @@ impl DeliveryContext {
     ///
     /// # Errors
     /// Fails with the milliseconds until a token is available.
-    pub(crate) fn take_rate(&self, view: &View, target: Uid, priority: Priority, now: BootMillis) -> Result<(), u64> {
+    pub(crate) fn take_rate(
+        &self,
+        (view, last): (&View, &mut LastRate),
+        target: Uid,
+        priority: Priority,
+        now: BootMillis,
+    ) -> Result<(), u64> {
         let Some((lane, target)) = view.lane(target).map(|lane| (lane, &lane.target)) else { return Ok(()) };
-        let Some(mut rate) = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn)) else { return Ok(()) };
+        if (last.view, last.target) != (view.index, lane.uid) {
+            let rate = kinds::of(target).and_then(|kind| kind.rate(view, &target.arn));
+            *last = LastRate { view: view.index, target: lane.uid, rate };
+        }
+        let Some(mut rate) = last.rate else { return Ok(()) };
         let (mut sharer, accounts) = (None, sharing::accounts(view).count);
         if target.route == Route::Region {
             rate.per_second = self.link_rates.of_node(rate, view, &*self.propose);

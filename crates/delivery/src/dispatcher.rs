@@ -38,7 +38,7 @@ use self::load::LoadMeter;
 use self::running::{EndedAttempt, RunningAttempts};
 use crate::attempt::attempt;
 use crate::backlog_order::BacklogOrder;
-use crate::context::DeliveryContext;
+use crate::context::{DeliveryContext, LastRate};
 use crate::dead_letter::build_dead_letter;
 use crate::delivery_state::{AttemptStart, DeadDelivery, GroupDeliveryState};
 use crate::foreign_letters;
@@ -105,6 +105,7 @@ struct DispatchState {
     checks: TargetChecks,
     steps: StepReporter,
     read_ahead: ReadAhead,
+    last_rate: LastRate,
     heads: NewHeads,
     order: BacklogOrder,
     /// Whether there may be unread events.
@@ -216,6 +217,7 @@ impl Dispatcher {
             checks: TargetChecks::default(),
             steps: StepReporter::new(Arc::clone(self.context.put.steps())),
             read_ahead: ReadAhead::default(),
+            last_rate: LastRate::default(),
             heads: NewHeads::default(),
             order: BacklogOrder::default(),
             unread: true,
@@ -400,7 +402,7 @@ impl Dispatcher {
                     Priority::Low => Some(self.context.retry_slots.take(view, target).ok_or(RETRY_SLOT_WAIT_MS)?),
                 };
                 self.context
-                    .take_rate(view, target, priority, boot)
+                    .take_rate((view, &mut state.last_rate), target, priority, boot)
                     .inspect_err(|_| state.steps.throttled(view, target, now))
             })
         {

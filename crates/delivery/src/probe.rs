@@ -22,7 +22,7 @@ use bascule_targets::probe::{ProbeError, TargetProbe};
 use bascule_view::{Lane, View};
 
 use crate::attempt::build_request;
-use crate::context::DeliveryContext;
+use crate::context::{DeliveryContext, LastRate};
 use crate::dispatcher::CancelAttempts;
 use crate::limits::{PROBE_LIMIT_MS, PROBES_LIMIT_COUNT};
 use crate::pacing::Priority;
@@ -114,7 +114,9 @@ impl TargetProbe for Probe {
                 }
             };
             let (context, began) = (Arc::clone(&self.context), self.context.clock.boot());
-            context.take_rate(&view, lane.uid, Priority::Normal, began).map_err(|_| ProbeError::RateLimited)?;
+            context
+                .take_rate((&view, &mut LastRate::default()), lane.uid, Priority::Normal, began)
+                .map_err(|_| ProbeError::RateLimited)?;
             // An event that still waits for a call when the caller has gone is not sent.
             let waiting = CancelAttempts::default();
             let cancelled = Arc::clone(&waiting.0);

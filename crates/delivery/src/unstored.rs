@@ -18,7 +18,7 @@ use bascule_targets::outcome::AttemptOutcome;
 use bascule_targets::source_login::SourceLogin;
 use bascule_view::{Lane, View};
 
-use crate::context::DeliveryContext;
+use crate::context::{DeliveryContext, LastRate};
 use crate::pacing::Priority;
 
 /// One call to a target.
@@ -77,7 +77,7 @@ impl DeliveryContext {
         may_send: &MaySend,
     ) -> AttemptOutcome {
         while may_send() && is_current(view, &self.view_store.current(), lane.uid) {
-            match self.take_rate(view, lane.uid, Priority::Normal, self.clock.boot()) {
+            match self.take_rate((view, &mut LastRate::default()), lane.uid, Priority::Normal, self.clock.boot()) {
                 Ok(()) => return self.invoke((view, lane), call, may_send).await,
                 Err(wait_ms) => tokio::time::sleep(Duration::from_millis(wait_ms.max(1))).await,
             }

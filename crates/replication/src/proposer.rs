@@ -321,7 +321,10 @@ impl Proposer {
         previous: Option<AnsweredEntry>,
         was_idle: bool,
     ) -> Vec<ProposalCall> {
-        let (only_in_term, mut bytes, mut commands) = (first.only_in_term, first.bytes, first.commands.len());
+        // The dispatcher's commands are tied to the current term, in which all others are written too.
+        let current_term = self.group.term();
+        let term_of = |call: &ProposalCall| call.only_in_term.or(current_term);
+        let (term, mut bytes, mut commands) = (term_of(&first), first.bytes, first.commands.len());
         let mut batch = vec![first];
         let (mut events, mut wanted) = (put_load(&batch).events, None);
         while bytes < ENTRY_SOFT_BYTES && commands < ENTRY_LIMIT_COMMANDS {
@@ -337,7 +340,7 @@ impl Proposer {
             }
             let Some(call) = call else { break };
             let fits = bytes + call.bytes <= ENTRY_SOFT_BYTES && commands + call.commands.len() <= ENTRY_LIMIT_COMMANDS;
-            if call.only_in_term != only_in_term || !fits {
+            if term_of(&call) != term || !fits {
                 self.held = Some(call);
                 break;
             }
@@ -365,9 +368,13 @@ impl Proposer {
         for withdrawn in batch.extract_if(.., |call| !call.claim.take()) {
             self.waiting.release(withdrawn.bytes);
         }
+        if batch.is_empty() {
+            return None;
+        }
         self.add_waiting_receives(&mut batch);
         let load = put_load(&batch);
-        let only_in_term = batch.first()?.only_in_term;
+        // If that term has just ended, nothing is written, and each caller is told that this node does not lead.
+        let only_in_term = batch.iter().find_map(|call| call.only_in_term);
         let term = only_in_term.or_else(|| self.group.term()).unwrap_or_default();
         let time = self.time.now(term);
         let mut callers = VecDeque::with_capacity(batch.len());

@@ -47,7 +47,7 @@ fn add(mut hash: u64, bytes: &[u8]) -> u64 {
 /// The digest of what one entry changed.
 fn of(index: u64, changes: &Batch) -> u64 {
     let mut hash = add(0xcbf2_9ce4_8422_2325, &index.to_be_bytes());
-    let mut canonical = Vec::new();
+    let mut canonical = Vec::with_capacity(64);
     for (key, row) in &changes.changes {
         canonical.clear();
         key.write_canonical(&mut canonical);

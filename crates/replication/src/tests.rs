@@ -28,6 +28,7 @@ use crate::machine::{ApplyError, ApplyReply, EntryPosition, GroupMachine, Machin
 use crate::no_peers::NoPeers;
 use crate::raft::{Entry, LogId, Payload, Peer, Proposal, Types};
 
+mod batching;
 mod peers;
 mod repeated_snapshot;
 mod slow_disk;

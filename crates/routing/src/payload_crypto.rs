@@ -244,12 +244,14 @@ impl PayloadCrypto {
         payload: &Payload,
     ) -> Result<Bytes, PayloadCryptoError> {
         let cluster = view.cluster.as_ref().ok_or(PayloadCryptoError::NoKey)?.id;
-        let mut keys = vec![self.key(view, key).await?];
+        let first = [self.key(view, key).await?];
+        let mut several = Vec::new();
         for id in more {
-            keys.push(self.key(view, *id).await?);
+            several.push(self.key(view, *id).await?);
         }
+        let keys = if more.is_empty() { &first[..] } else { &[&first[..], &several].concat() };
         let (encoding, context) = (encoding_for(view, binding.bus), binding.context(cluster));
-        let sealed = self.sealer.encrypt_as(encoding, &codec::encode(payload), &context, &keys);
+        let sealed = self.sealer.encrypt_as(encoding, &codec::encode(payload), &context, keys);
         sealed.map_err(|error| PayloadCryptoError::Encrypt(error.to_string()))
     }
 

@@ -70,7 +70,8 @@ impl CallGates {
         let rate_per_s = rate();
         gate.state.lock().rate_per_s = rate_per_s;
         while keeps_waiting() {
-            match tokio::time::timeout(Duration::from_millis(WINDOW_CHECK_MS), &mut granted).await {
+            // Unboxed, the timer would be copied with each attempt that has no need to wait.
+            match Box::pin(tokio::time::timeout(Duration::from_millis(WINDOW_CHECK_MS), &mut granted)).await {
                 Ok(slot) => return slot.ok(),
                 // Attempts that hang make room without ending.
                 Err(_) => gate.admit(None),

@@ -35,10 +35,13 @@ impl From<Failure> for AttemptOutcome {
 }
 
 fn to_outcome(status: u16, retry_after: Option<&str>, now: Millis) -> AttemptOutcome {
+    if (200..=299).contains(&status) {
+        return AttemptOutcome::Accepted;
+    }
     let name = http::StatusCode::from_u16(status).ok().and_then(|it| it.canonical_reason()).unwrap_or_default();
     let redirect = if (300..=399).contains(&status) { ", and redirects are never followed" } else { "" };
     let message = EventText::from(format!("the endpoint answered {}{redirect}", format!("{status} {name}").trim_end()));
-    if retry_after.is_some_and(is_negative) && !(200..=299).contains(&status) {
+    if retry_after.is_some_and(is_negative) {
         // In EventBridge, a negative `Retry-After` means "do not retry".
         return AttemptOutcome::refused(DeadLetterCode::ErrorFromTarget, message);
     }
@@ -46,7 +49,6 @@ fn to_outcome(status: u16, retry_after: Option<&str>, now: Millis) -> AttemptOut
     // 429 asks for fewer requests overall. Other failures may concern only this event.
     let quiet_ms = if status == 429 { retry_after_ms.unwrap_or(0) } else { 0 };
     match status {
-        200..=299 => AttemptOutcome::Accepted,
         429 => AttemptOutcome::Failed { code: DeadLetterCode::Throttling, message, retry_after_ms, quiet_ms },
         401 | 407 | 409 | 500..=599 => {
             AttemptOutcome::Failed { code: DeadLetterCode::ErrorFromTarget, message, retry_after_ms, quiet_ms }

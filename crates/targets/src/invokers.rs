@@ -57,22 +57,28 @@ impl Invokers {
         if invocation.permit.lane() != invocation.target {
             return AttemptOutcome::internal("the permit of an attempt is for another target");
         }
-        let called = async {
-            let (kind, invoker) = self.find(target)?;
-            let slot = match bounds(kind, target, invoker.is_some(), invocation.sequence.is_none()) {
-                Some(bounds) => Some(Box::pin(self.slot((kind, target), bounds, &invocation)).await?),
-                None => None,
-            };
-            let outcome = match invoker {
-                Some(invoker) => invoker.call(target, invocation).await,
-                None => Box::pin(self.send(kind, target, invocation)).await?,
-            };
-            if let Some(slot) = slot {
-                slot.end(&outcome);
-            }
-            Ok(outcome)
+        let (kind, invoker) = match self.find(target) {
+            Ok(found) => found,
+            Err(outcome) => return outcome,
         };
-        called.await.unwrap_or_else(|outcome| outcome)
+        let slot = match bounds(kind, target, invoker.is_some(), invocation.sequence.is_none()) {
+            Some(bounds) => match self.slot((kind, target), bounds, &invocation).await {
+                Some(slot) => Some(slot),
+                None => return AttemptOutcome::interrupted(),
+            },
+            None => None,
+        };
+        let outcome = match invoker {
+            Some(invoker) => invoker.call(target, invocation).await,
+            None => match Box::pin(self.send(kind, target, invocation)).await {
+                Ok(outcome) => outcome,
+                Err(outcome) => return outcome,
+            },
+        };
+        if let Some(slot) = slot {
+            slot.end(&outcome);
+        }
+        outcome
     }
 
     /// Contacts the target without sending an event, and returns a sentence that says what was checked.
@@ -173,7 +179,7 @@ impl Invokers {
         (kind, target): (&dyn TargetKind, &Target),
         bounds: Bounds,
         invocation: &Invocation<'_>,
-    ) -> Result<Slot, AttemptOutcome> {
+    ) -> Option<Slot> {
         let TargetPorts { clock, view_store, .. } = &*self.ports;
         let is_wanted =
             || (invocation.may_send)() && is_current(&invocation.view, &view_store.current(), invocation.target);
@@ -181,7 +187,7 @@ impl Invokers {
         let keeps_waiting = || (is_test || clock.boot().since(began) < WINDOW_WAIT_LIMIT_MS) && is_wanted();
         let rate = || kind.rate(&invocation.view, &target.arn).map(|rate| rate.per_second);
         let slot = self.gates.enter((invocation.target, &target.arn), bounds, rate, keeps_waiting).await;
-        slot.filter(|_| is_wanted()).ok_or_else(AttemptOutcome::interrupted)
+        slot.filter(|_| is_wanted())
     }
 }
 

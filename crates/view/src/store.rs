@@ -74,12 +74,13 @@ impl ViewStore {
         if *self.reached.borrow() >= index {
             return Some(self.current());
         }
-        let mut reached = self.reached.subscribe();
-        let waiting = reached.wait_for(|at| *at >= index);
-        match tokio::time::timeout(Duration::from_millis(limit_ms), waiting).await {
-            Ok(Ok(_)) => Some(self.current()),
-            _ => None,
-        }
+        // Unboxed, the timer would be copied with each put and each attempt.
+        let has_reached = Box::pin(async {
+            let mut reached = self.reached.subscribe();
+            let waiting = reached.wait_for(|at| *at >= index);
+            matches!(tokio::time::timeout(Duration::from_millis(limit_ms), waiting).await, Ok(Ok(_)))
+        });
+        has_reached.await.then(|| self.current())
     }
 
     /// Returns the index of the latest change that the builder was given. The current view may not have it yet.

@@ -18,8 +18,8 @@ fn event() -> shard::Event {
     let direct = shard::DirectTarget { target: 12, queue: 5, rule: 4 };
     let stamp = shard::Stamp {
         control_index: 77,
-        rules: vec![3, 4, 1 << 40],
-        direct: vec![direct],
+        rules: [3, 4, 1 << 40].into(),
+        direct: [direct].into(),
         hops: 1,
         ..shard::Stamp::default()
     };

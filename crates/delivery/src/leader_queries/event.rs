@@ -125,12 +125,12 @@ mod tests {
     }
 
     fn put() -> Event {
-        let direct = vec![DirectTarget { target: 12, queue: 50, rule: 10 }];
+        let direct = [DirectTarget { target: 12, queue: 50, rule: 10 }].into();
         Event {
             event_id: Bytes::copy_from_slice(&ID.0),
             arrival_id: Bytes::copy_from_slice(&ID.0),
             bus: 1,
-            stamp: Some(Stamp { control_index: 5, rules: vec![10], direct, ..Stamp::default() }),
+            stamp: Some(Stamp { control_index: 5, rules: [10].into(), direct, ..Stamp::default() }),
             frame: Bytes::new(),
         }
     }

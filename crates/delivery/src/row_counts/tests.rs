@@ -78,7 +78,7 @@ impl Leader {
 
     fn append(&self, rule: u64, count: usize, frame: &Bytes) {
         let id = Bytes::from_static(&[7; 16]);
-        let stamp = Some(Stamp { control_index: 5, rules: vec![rule], ..Stamp::default() });
+        let stamp = Some(Stamp { control_index: 5, rules: [rule].into(), ..Stamp::default() });
         let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: frame.clone() };
         self.run(
             9,

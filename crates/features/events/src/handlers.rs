@@ -19,6 +19,7 @@ use bascule_ingress::routes::StreamHandler;
 use bascule_ingress::stack::{Authorized, Incoming, ResponseStream, Validated};
 use bascule_ingress::{audit, errors, handlers};
 use bascule_model::event::{Entry, check_call};
+use bascule_model::limits::PUT_EVENTS_LIMIT_ENTRIES;
 use bascule_model::name::AccountId;
 use bascule_model::uid::ControlIndex;
 use bascule_routing::error::EntryError;
@@ -55,6 +56,8 @@ fn check(permit: &Authorized, request: PutEventsRequest) -> Result<PutEventsInpu
     resolve::check(&request)?;
     (put.attempt, put.resolves) = (request.attempt_id, request.resolve);
     request_fields::request_id(request.request_id)?;
+    put.places.reserve(count.min(PUT_EVENTS_LIMIT_ENTRIES));
+    put.entries.reserve(count.min(PUT_EVENTS_LIMIT_ENTRIES));
     for (at, entry) in request.entries.into_iter().enumerate() {
         if permit.denial(at).is_some() {
             put.refused.extend(entry_of(at, entry).ok().map(|entry| (at, entry)));
@@ -165,22 +168,18 @@ impl Handlers {
         put: &mut PutEventsInput,
         results: &mut [PutEventsResultEntry],
     ) {
-        let (entries, places) = (std::mem::take(&mut put.entries), std::mem::take(&mut put.places));
-        for (entry, at) in entries.into_iter().zip(places) {
-            match self.stack.check_bus_rate(permit.entry_arn(at), 1) {
-                Ok(()) => {
-                    put.entries.push(entry);
-                    put.places.push(at);
-                }
-                Err(refusal) => {
-                    let why = (refusal.reason.name(), refusal.message.as_str());
-                    self.services.put.report_refused(permit.caller_account(), origin, &entry, why);
-                    if let Some(place) = results.get_mut(at) {
-                        *place = failed(refusal.reason, refusal.message);
-                    }
-                    put.refused.push((at, entry));
-                }
+        let mut throttled = Vec::new();
+        for (entry, at) in put.entries.iter().zip(put.places.iter().copied()) {
+            let Err(refusal) = self.stack.check_bus_rate(permit.entry_arn(at), 1) else { continue };
+            let why = (refusal.reason.name(), refusal.message.as_str());
+            self.services.put.report_refused(permit.caller_account(), origin, entry, why);
+            if let Some(place) = results.get_mut(at) {
+                *place = failed(refusal.reason, refusal.message);
             }
+            throttled.push(at);
+        }
+        if !throttled.is_empty() {
+            put.keep(|at| throttled.binary_search(&at).is_err());
         }
     }
 }

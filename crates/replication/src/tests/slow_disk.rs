@@ -62,6 +62,10 @@ impl EntryAudit for Unused {
 }
 
 pub(super) async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
+    leader_with_group(log).await.0
+}
+
+pub(super) async fn leader_with_group(log: &Arc<MemoryLog>) -> (ProposerHandle, Group) {
     let (store, tables) = (LogStore::new(Arc::clone(log) as _, GROUP), Arc::new(MemoryTables::default()));
     let shard = Box::new(ShardMachine::new(GROUP, Arc::new(Unused)));
     let machine =
@@ -71,13 +75,13 @@ pub(super) async fn leader(log: &Arc<MemoryLog>) -> ProposerHandle {
     group.initialize([(NODE, Peer::default())].into()).await.unwrap();
     group.wait_for_leadership(NODE, LIMIT).await.unwrap();
     let time = GroupTime::new(GROUP, TimeSources::new(Arc::new(Unused), tables));
-    let (handle, proposer) = ProposerHandle::new(group, GROUP, Arc::default(), time, Arc::new(Unused));
+    let (handle, proposer) = ProposerHandle::new(group.clone(), GROUP, Arc::default(), time, Arc::new(Unused));
     tokio::spawn(proposer.run());
-    handle
+    (handle, group)
 }
 
-fn put() -> Kind {
-    let (id, stamp) = (Bytes::from_static(&[1; 16]), Some(Stamp { rules: vec![1], ..Stamp::default() }));
+pub(super) fn put() -> Kind {
+    let (id, stamp) = (Bytes::from_static(&[1; 16]), Some(Stamp { rules: [1].into(), ..Stamp::default() }));
     let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"frame") };
     Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None, defers_index: false })
 }

@@ -13,7 +13,7 @@ const QUEUE: u64 = 5;
 
 async fn put(handle: &ProposerHandle, delay_ms: u64, queue: u64) {
     sleep(Duration::from_millis(delay_ms)).await;
-    let (id, direct) = (Bytes::from_static(&[1; 16]), vec![DirectTarget { target: 2, queue, rule: 1 }]);
+    let (id, direct) = (Bytes::from_static(&[1; 16]), [DirectTarget { target: 2, queue, rule: 1 }].into());
     let stamp = Some(Stamp { direct, ..Stamp::default() });
     let event = Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"frame") };
     let kind = Kind::Append(Append { events: vec![event], ..Append::default() });

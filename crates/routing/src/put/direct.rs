@@ -89,7 +89,7 @@ impl EventPublisher {
         let incomplete = || EntryError::Internal("the target has no rule or bus".to_owned());
         let (bus, rule) =
             permit.bus(view).ok().filter(|bus| bus.uid == lane.bus).zip(view.rule(lane.rule)).ok_or_else(incomplete)?;
-        let stamp = Stamp { control_index: view.index.0, rules: vec![rule.uid.0], hops, ..Stamp::default() };
+        let stamp = Stamp { control_index: view.index.0, rules: [rule.uid.0].into(), hops, ..Stamp::default() };
         let event = Some(self.encrypt(view, bus, stamp, (id, arrival), payload).await?);
         let mut skip: Vec<u64> =
             rule.targets.values().map(|other| other.uid.0).filter(|uid| *uid != lane.uid.0).collect();

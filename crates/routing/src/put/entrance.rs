@@ -236,12 +236,16 @@ impl EventPublisher {
         content: &Content<'_>,
     ) -> Result<Option<Invalid>, EntryError> {
         let Some(validators) = view.validators_of(bus.uid) else { return Ok(None) };
-        let Some(invalid) = self.validation.check(view, bus.account, validators, content.input()?).await? else {
-            return Ok(None);
-        };
-        let mut text = EventText::of_refusal(&invalid.message);
-        text.protect(&self.crypto, view, bus.uid, bus.key).await;
-        Ok(Some(Invalid { stored: text.stored(), ..invalid }))
+        // Unboxed, this large future would be copied for each event of a bus without validators too.
+        Box::pin(async move {
+            let Some(invalid) = self.validation.check(view, bus.account, validators, content.input()?).await? else {
+                return Ok(None);
+            };
+            let mut text = EventText::of_refusal(&invalid.message);
+            text.protect(&self.crypto, view, bus.uid, bus.key).await;
+            Ok(Some(Invalid { stored: text.stored(), ..invalid }))
+        })
+        .await
     }
 
     /// Admits an event that has been validated, or that is exempt.

@@ -154,10 +154,8 @@ impl EventPublisher {
             if batch.iter().any(|it| it.event.is_some()) {
                 self.propose.note_events(&mut batch.iter().filter(|it| it.event.is_some()).map(|it| it.key.id));
             }
-            let appends: Vec<_> = split(view, batch, &placement)?
-                .into_iter()
-                .map(|part| self.append(view, part, &placement, origin))
-                .collect();
+            let appends =
+                split(view, batch, &placement)?.into_iter().map(|part| self.append(view, part, &placement, origin));
             let written: Result<(), EntryError> = join_all(appends).await.into_iter().collect();
             // A transfer fails as a whole. A put's unmatched entries succeed even if the others fail.
             let fails_whole = written.is_err() && matches!(placement, Placement::Lane(..));

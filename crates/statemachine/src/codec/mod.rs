@@ -67,13 +67,18 @@ pub fn size<M: Message>(message: &M) -> usize {
 /// # Errors
 /// Fails if the record is empty, malformed, not canonical or from a newer build.
 pub fn decode<M: Message + Default>(bytes: &Bytes) -> Result<M, CodecError> {
+    decode_into(M::default(), bytes)
+}
+
+/// Like [`decode`], into an empty `message` whose lists may have room already.
+pub(crate) fn decode_into<M: Message>(mut message: M, bytes: &Bytes) -> Result<M, CodecError> {
     let Some(&version) = bytes.first() else {
         return Err(CodecError::Empty);
     };
     if version != VERSION {
         return Err(CodecError::Newer(version));
     }
-    let message = M::decode(bytes.slice(1..)).map_err(|error| CodecError::Malformed(error.to_string()))?;
+    message.merge(bytes.slice(1..)).map_err(|error| CodecError::Malformed(error.to_string()))?;
     if message.encoded_len() != bytes.len() - 1 {
         return Err(CodecError::NotCanonical);
     }
@@ -97,7 +102,7 @@ mod tests {
 
     #[test]
     fn invalid_encodings_are_rejected() {
-        let stamp = Stamp { control_index: 9, rules: vec![1, 2], ..Stamp::default() };
+        let stamp = Stamp { control_index: 9, rules: [1, 2].into(), ..Stamp::default() };
         let bytes = encode(&stamp);
         assert_eq!(decode::<Stamp>(&bytes), Ok(stamp));
         let with = |change: fn(&mut Vec<u8>)| {

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::UnknownEnumValue;
+use smallvec::SmallVec;
 
 use crate::level::Feature;
 
@@ -41,6 +42,12 @@ impl<T: NeedsLevel> NeedsLevel for Box<T> {
 }
 
 impl<T: NeedsLevel> NeedsLevel for Vec<T> {
+    fn needs_level(&self) -> u32 {
+        self.as_slice().needs_level()
+    }
+}
+
+impl<T: NeedsLevel, const N: usize> NeedsLevel for SmallVec<T, N> {
     fn needs_level(&self) -> u32 {
         self.as_slice().needs_level()
     }

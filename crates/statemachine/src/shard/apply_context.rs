@@ -4,7 +4,7 @@ use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 use smallvec::SmallVec;
 
@@ -68,6 +68,8 @@ pub(super) struct ShardApplyContext<'entry, 'rows> {
     pub(super) overlay: &'entry mut Overlay<'rows>,
     pub(super) meta: MetaRow,
     pub(super) event_pages: EventPages,
+    /// Room for the next new rows of `event_pages`.
+    pub(super) paged_rows: BytesMut,
     pub(super) ref_pages: RefPages,
     pub(super) message_pages: MessagePages,
     pub(super) visible_pages: VisiblePages,
@@ -102,6 +104,7 @@ impl<'entry, 'rows> ShardApplyContext<'entry, 'rows> {
             new_events: NewEvents { sequences: meta.next_sequence..meta.next_sequence, events: Vec::new() },
             meta,
             event_pages: EventPages::new(Table::EventPages),
+            paged_rows: BytesMut::new(),
             ref_pages: RefPages::new(Table::RefPages),
             message_pages: MessagePages::new(Table::MessagePages),
             visible_pages: VisiblePages::new(Table::VisiblePages),

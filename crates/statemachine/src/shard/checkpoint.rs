@@ -119,6 +119,7 @@ fn read_passed(ctx: &mut ShardApplyContext<'_, '_>, mut from: u64, to: u64) -> R
         let chunk = Range { from: Some(from), to: Some(to), ..Range::all(Table::Events, []) };
         let events = event_rows::scan_shared(ctx.rows_with_pages_of(Table::Events), &chunk, SCAN_CHUNK_ROWS)?;
         let full = events.len() == SCAN_CHUNK_ROWS;
+        passed.reserve(events.len());
         for ([sequence], bytes) in events {
             let row: EventRow = codec::decode(&bytes)?;
             let has_only_rules = stamp(&row).is_ok_and(|stamp| stamp.direct.is_empty());

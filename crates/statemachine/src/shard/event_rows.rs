@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use bytes::Bytes;
+use bytes::{BufMut, Bytes, BytesMut};
 use prost::Message as _;
 use prost::encoding::message;
 
@@ -24,6 +24,8 @@ use crate::table_ids::Table;
 const PAGED_ROW_BYTES: usize = 2_048;
 /// The same for a command below feature level 4.
 const EARLIER_PAGED_ROW_BYTES: usize = 1_024;
+/// New rows share buffers of this size until their page is written, at the end of the entry.
+const PAGED_ROWS_BUFFER_BYTES: usize = 6 * PAGED_ROW_BYTES;
 
 pub(super) type EventPages = OpenPages<1, Bytes>;
 
@@ -41,12 +43,20 @@ pub(super) fn insert(
     };
     let mut rest = EventRow { accepted_ms: ctx.meta.time_ms, owners, body, ..EventRow::default() };
     let limit_bytes = if ctx.defers_index { PAGED_ROW_BYTES } else { EARLIER_PAGED_ROW_BYTES };
-    let is_paged = is_sized(&event.frame) && encoded_len(&stored, &rest) <= limit_bytes;
+    let event_bytes = message::encoded_len(EVENT_TAG, &*stored);
+    let is_paged = is_sized(&event.frame) && 1 + event_bytes + rest.encoded_len() <= limit_bytes;
     rest.is_index_deferred = is_paged && event_index::may_defer(ctx, sequence, owners);
+    let row_bytes = 1 + event_bytes + rest.encoded_len();
     if is_paged {
-        ctx.event_pages.set(ctx.overlay, [sequence], Some(encode(&stored, &rest)))?;
+        if ctx.paged_rows.capacity() < row_bytes {
+            ctx.paged_rows = BytesMut::with_capacity(PAGED_ROWS_BUFFER_BYTES);
+        }
+        encode(&stored, &rest, &mut ctx.paged_rows);
+        ctx.event_pages.set(ctx.overlay, [sequence], Some(ctx.paged_rows.split().freeze()))?;
     } else {
-        ctx.overlay.put(rows::event(sequence), encode(&stored, &rest));
+        let mut row = Vec::with_capacity(row_bytes);
+        encode(&stored, &rest, &mut row);
+        ctx.overlay.put(rows::event(sequence), row.into());
     }
     let bytes = body.map_or_else(|| counted_bytes(&event.frame), |body| body.bytes as usize);
     usage::added(ctx, (Stored::Event, event.bus, sequence), bytes);
@@ -62,17 +72,11 @@ pub(super) fn insert(
 /// The field of [`EventRow::event`], which comes first.
 const EVENT_TAG: u32 = 1;
 
-fn encoded_len(event: &Event, rest: &EventRow) -> usize {
-    1 + message::encoded_len(EVENT_TAG, event) + rest.encoded_len()
-}
-
 /// Encodes `rest` with `event` as its first field, without cloning the event.
-fn encode(event: &Event, rest: &EventRow) -> Bytes {
-    let mut bytes = Vec::with_capacity(encoded_len(event, rest));
-    bytes.push(codec::VERSION);
-    message::encode(EVENT_TAG, event, &mut bytes);
-    rest.encode_raw(&mut bytes);
-    bytes.into()
+fn encode(event: &Event, rest: &EventRow, row: &mut impl BufMut) {
+    row.put_u8(codec::VERSION);
+    message::encode(EVENT_TAG, event, row);
+    rest.encode_raw(row);
 }
 
 fn add_to_index(ctx: &mut ShardApplyContext<'_, '_>, sequence: u64, event: &Event) {

@@ -172,8 +172,8 @@ mod tests {
 
     #[test]
     fn an_entry_reports_each_event_and_each_end_once() {
-        let direct = vec![DirectTarget { target: 11, queue: 5, rule: 3 }];
-        let (id, stamp) = (Bytes::from_static(&[7; 16]), Some(Stamp { rules: vec![3], direct, ..Stamp::default() }));
+        let direct = [DirectTarget { target: 11, queue: 5, rule: 3 }].into();
+        let (id, stamp) = (Bytes::from_static(&[7; 16]), Some(Stamp { rules: [3].into(), direct, ..Stamp::default() }));
         let event = Event { event_id: id.clone(), arrival_id: id, bus: 2, stamp, frame: Bytes::from_static(&[9; 40]) };
         let origin = Some(Origin::of(OriginKind::Put, "shop".to_owned()));
         let delivered =

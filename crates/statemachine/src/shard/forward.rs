@@ -65,7 +65,7 @@ pub(crate) mod tests {
     /// Every kind of command.
     pub(crate) fn commands() -> Vec<Command> {
         let id = || Bytes::from_static(&[7; 16]);
-        let stamp = Some(Stamp { control_index: 5, rules: vec![3, 4], ..Stamp::default() });
+        let stamp = Some(Stamp { control_index: 5, rules: [3, 4].into(), ..Stamp::default() });
         let event = Event { event_id: id(), arrival_id: id(), bus: 2, stamp, frame: Bytes::from_static(&[9; 40]) };
         let token = Some(Token { bus: 2, mac: id(), content: id(), event_id: id(), kept_ms: 9, ..Token::default() });
         let (terminal, reason) = (FinalStatus::Cancelled as i32, "rule-gone".to_owned());

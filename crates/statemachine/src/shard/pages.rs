@@ -33,6 +33,11 @@ pub(super) trait Value: Clone {
     /// Returns `None` unless the page has exactly `count` values of this kind.
     fn decode(row: PageRow, count: usize) -> Option<VecDeque<Self>>;
 
+    /// Returns an empty row to decode a page into.
+    fn empty_row() -> PageRow {
+        PageRow::default()
+    }
+
     fn encode(used_slots: u32, values: VecDeque<Self>) -> Bytes;
 }
 
@@ -60,6 +65,10 @@ impl Value for Bytes {
         (row.rows.len() == count && row.values.is_empty()).then(|| row.rows.into())
     }
 
+    fn empty_row() -> PageRow {
+        PageRow { rows: Vec::with_capacity(SLOTS as usize), ..PageRow::default() }
+    }
+
     /// `prost` would clone each row, which allocates a reference count for a new one.
     fn encode(used_slots: u32, values: VecDeque<Self>) -> Bytes {
         let head = PageRow { used_slots, ..PageRow::default() };
@@ -83,7 +92,8 @@ struct Page<V> {
 }
 
 impl<V: Value> Page<V> {
-    fn of(table: Table, row: PageRow) -> Result<Self, Error> {
+    fn decode(table: Table, bytes: &Bytes) -> Result<Self, Error> {
+        let row = codec::decode_into(V::empty_row(), bytes)?;
         let used_slots = row.used_slots;
         // INVARIANT SH-25: a page has one value for each used slot, and at least one.
         let values = V::decode(row, used_slots.count_ones() as usize).filter(|_| used_slots != 0);
@@ -92,8 +102,9 @@ impl<V: Value> Page<V> {
     }
 
     fn load(read: &dyn Read, key: &Key) -> Result<Self, Error> {
-        let empty = || Ok(Self { used_slots: 0, values: VecDeque::new(), is_changed: false });
-        rows::fetch(read, key)?.map_or_else(empty, |row| Self::of(key.table, row))
+        let empty =
+            || Ok(Self { used_slots: 0, values: VecDeque::with_capacity(V::EXPECTED_RECORDS), is_changed: false });
+        read.get(key)?.map_or_else(empty, |row| Self::decode(key.table, &row))
     }
 
     fn encode(self) -> Bytes {
@@ -167,12 +178,16 @@ impl<const K: usize, V: Value> OpenPages<K, V> {
 
 /// Returns the records in one row of a table of pages, in order.
 pub(super) fn records<const K: usize, V: Value>(key: &Key, row: &Bytes) -> Result<Vec<Record<K, V>>, Error> {
-    let page = Page::<V>::of(key.table, codec::decode(row)?)?;
+    let page = Page::<V>::decode(key.table, row)?;
     let first = <[u64; K]>::try_from(Vec::from_iter(key.numbers())).ok().filter(|first| split(*first).1 == 0);
     let first = first.ok_or(Error::Inconsistent { table: key.table, invariant: "SH-25" })?;
-    let slots = (0..SLOTS).filter(|slot| page.used_slots >> slot & 1 == 1);
-    let keys = slots.map(|slot| std::array::from_fn(|nth| first[nth] + if nth == K - 1 { slot } else { 0 }));
-    Ok(keys.zip(page.values).collect())
+    let mut slots_left = page.used_slots;
+    let with_key = |value| {
+        let slot = u64::from(slots_left.trailing_zeros());
+        slots_left &= slots_left - 1;
+        (std::array::from_fn(|nth| first[nth] + if nth == K - 1 { slot } else { 0 }), value)
+    };
+    Ok(page.values.into_iter().map(with_key).collect())
 }
 
 /// Returns the first `limit` records whose keys are in `range`. Its prefix must be shorter than those keys.
@@ -192,7 +207,9 @@ pub(super) fn scan<const K: usize, V: Value>(
     loop {
         let rows = read.scan(&pages, limit_rows)?;
         for (key, row) in &rows {
-            found.extend(records(key, row)?.into_iter().filter(is_wanted));
+            let records = records(key, row)?;
+            found.reserve(records.len());
+            found.extend(records.into_iter().filter(is_wanted));
             if found.len() >= limit {
                 break;
             }

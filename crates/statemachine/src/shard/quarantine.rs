@@ -96,7 +96,7 @@ mod tests {
     }
 
     fn release(sequence: u64, rules: Vec<u64>) -> Kind {
-        let event = Some(event(Stamp { rules, ..Stamp::default() }));
+        let event = Some(event(Stamp { rules: rules.into(), ..Stamp::default() }));
         Kind::Redeliver(Redeliver { sequence, target: BUS, event, is_release: true, ..Redeliver::default() })
     }
 
@@ -122,7 +122,7 @@ mod tests {
     fn an_event_without_room_in_quarantine_is_not_remembered_as_stored() {
         let mut rows = InMemory::default();
         run(&mut rows, append(vec![invalid(); QUARANTINE_LIMIT_ROWS as usize]));
-        let valid = event(Stamp { rules: vec![3], ..Stamp::default() });
+        let valid = event(Stamp { rules: [3].into(), ..Stamp::default() });
         assert_eq!(run(&mut rows, append(vec![invalid(), valid])), appended(&[0, QUARANTINE_LIMIT_ROWS + 1]));
         let token = Token { bus: BUS, mac: ID, content: ID, event_id: ID, kept_ms: 9, ..Token::default() };
         let once = Kind::Append(Append {

@@ -202,7 +202,7 @@ mod tests {
             event_id: Bytes::copy_from_slice(&[content; 16]),
             arrival_id: Bytes::copy_from_slice(&[content; 16]),
             bus: 1,
-            stamp: Some(Stamp { rules: vec![10], ..Stamp::default() }),
+            stamp: Some(Stamp { rules: [10].into(), ..Stamp::default() }),
             frame: Bytes::from_static(b"sealed"),
         };
         let token = Token {

@@ -19,7 +19,7 @@ use bascule_api::{fields, method};
 use bascule_egress::{Address, Failure, Http, Security};
 use bascule_model::ambient::PortFuture;
 use bascule_model::arn::Arn;
-use bascule_model::connection::{Connection, Secret};
+use bascule_model::connection::{Auth, Connection, Secret};
 use bascule_model::destination::{Destination, PLAIN_HTTP};
 use bascule_model::fault::Fault;
 use bascule_model::header;
@@ -34,7 +34,7 @@ use crate::kind::{Invocation, Invoker, Rate, TargetKind, TargetObstacle, TargetP
 use crate::kinds::api_destination::clients::Clients;
 use crate::kinds::api_destination::cloud_event::CloudEvent;
 use crate::kinds::api_destination::prepared::PreparedDestinations;
-use crate::kinds::api_destination::request::{InvalidHttpRequest, RequestParts};
+use crate::kinds::api_destination::request::{InvalidHttpRequest, RequestParts, Reused};
 use crate::limits::{ANSWER_LIMIT_BYTES, HTTP_RESPONSE_LIMIT_BYTES};
 use crate::outcome::{AttemptOutcome, EventText, Quotation};
 use crate::sinks;
@@ -134,7 +134,8 @@ impl Invoker for DestinationInvoker {
                 ),
             };
             http.outbound().connect(&address, &security).await?;
-            let token = if tokens.bearer().await?.is_some() { ", and the connection has a token" } else { "" };
+            let token =
+                if bearer(tokens.as_deref()).await?.is_some() { ", and the connection has a token" } else { "" };
             Ok(format!(
                 "{address} {found}{token}. No request was sent, so the path and the credentials were not checked."
             ))
@@ -147,11 +148,19 @@ fn settings(row: &Resource) -> Option<CreateApiDestinationRequest> {
     fields::decode(&row.spec).ok()
 }
 
+async fn bearer(tokens: Option<&TargetTokens>) -> Result<Option<Secret>, AttemptOutcome> {
+    match tokens {
+        Some(tokens) => tokens.bearer().await,
+        None => Ok(None),
+    }
+}
+
 /// An API destination with its connection, decoded and decrypted.
 struct Prepared {
     destination: Destination,
     cloud_events: CloudEventsMode,
     connection: Connection,
+    reused: Reused,
 }
 
 impl DestinationInvoker {
@@ -161,7 +170,7 @@ impl DestinationInvoker {
         view: &View,
         lane: &Arc<Lane>,
         arn: &Arn,
-    ) -> Result<(Arc<Prepared>, TargetTokens, Http), AttemptOutcome> {
+    ) -> Result<(Arc<Prepared>, Option<Box<TargetTokens>>, Http), AttemptOutcome> {
         let row = view.destination_of(arn).ok_or_else(|| {
             let name = arn.destination_name().ok().flatten().map(|name| name.to_string()).unwrap_or_default();
             AttemptOutcome::missing_target(view, arn, &format!("API destination `{name}`"))
@@ -173,7 +182,9 @@ impl DestinationInvoker {
             Some(prepared) => prepared,
             None => Box::pin(self.prepare(view, row, stored)).await?,
         };
-        let tokens = TargetTokens::new(&self.ports, lane, stored, prepared.connection.auth.clone());
+        let auth = &prepared.connection.auth;
+        let has_tokens = matches!(auth, Auth::Oauth { .. } | Auth::RoleToken { .. } | Auth::Token { .. });
+        let tokens = has_tokens.then(|| Box::new(TargetTokens::new(&self.ports, lane, stored, auth.clone())));
         let http = self.clients.get(&self.ports, stored, &prepared.connection, &prepared.destination.endpoint)?;
         Ok((prepared, tokens, http))
     }
@@ -195,7 +206,7 @@ impl DestinationInvoker {
                 format!("API destination `{}` was written by a newer version; upgrade this node", row.name),
             )
         })?;
-        let prepared = Arc::new(Prepared { destination, cloud_events, connection });
+        let prepared = Arc::new(Prepared { destination, cloud_events, connection, reused: Reused::default() });
         // A customer-managed key can be revoked at its provider, which changes no view. So each call decrypts with it.
         if view.keys.own_key(stored.uid).is_none() {
             self.prepared.keep(view.index, row.uid, &prepared);
@@ -207,10 +218,11 @@ impl DestinationInvoker {
     async fn deliver(&self, target: &Target, invocation: &Invocation<'_>) -> Result<AttemptOutcome, AttemptOutcome> {
         let lane = invocation.view.lane(invocation.target).ok_or(AttemptOutcome::Cancelled)?;
         let (prepared, tokens, http) = self.resolve(&invocation.view, lane, &target.arn).await?;
-        let Prepared { destination, cloud_events, connection } = &*prepared;
-        let token = tokens.bearer().await?;
+        let Prepared { destination, cloud_events, connection, reused } = &*prepared;
+        let token = bearer(tokens.as_deref()).await?;
         let cloud_event = CloudEvent::of(*cloud_events, &invocation.event, &target.input, &invocation.payload.body)?;
         let parts = RequestParts {
+            reused,
             destination,
             connection,
             parameters: invocation.http,
@@ -233,7 +245,7 @@ impl DestinationInvoker {
                 if let Some(slot) = invocation.answer.as_ref().filter(|_| answer.is_complete) {
                     slot.get_or_init(|| answer.body.clone());
                 }
-                if matches!(answer.status, 401 | 407) && token.is_some() {
+                if let Some(tokens) = tokens.filter(|_| matches!(answer.status, 401 | 407)) {
                     tokens.rejected();
                 }
                 crate::http::outcome(answer, self.ports.clock.wall())

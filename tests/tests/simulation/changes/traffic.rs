@@ -57,7 +57,12 @@ impl Client {
         if self.bug == InjectedBug::OrderPerTarget {
             order.destinations.clear();
         }
-        let stamp = Stamp { control_index: view.index.0, rules, order: Some(Box::new(order)), ..Stamp::default() };
+        let stamp = Stamp {
+            control_index: view.index.0,
+            rules: rules.into(),
+            order: Some(Box::new(order)),
+            ..Stamp::default()
+        };
         let guard = EventGuard { position: 0, token: Some(lasting_token(event, 5)), skip: Vec::new() };
         let guards = Some(Guards { events: vec![guard], ..Guards::default() });
         let append = Append {

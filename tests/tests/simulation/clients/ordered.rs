@@ -129,7 +129,7 @@ fn commands(
         };
         let stamp = Stamp {
             control_index: 1,
-            rules: MATCHED_RULES.to_vec(),
+            rules: MATCHED_RULES.into_iter().collect(),
             archives: archived.then(|| ArchiveStamp { uids: vec![ARCHIVE], bytes: 6, ..ArchiveStamp::default() }),
             order: Some(Box::new(order)),
             ..Stamp::default()

@@ -36,7 +36,7 @@ fn decision_stays_valid_until_its_inputs_change() {
     for (allowed, rules, direct) in [(true, vec![], vec![4]), (false, vec![6], vec![])] {
         let stamp = bascule_view::rule_stamp::of_rule(&view, &rule, |_, _| allowed).unwrap();
         let queues: Vec<u64> = stamp.direct.iter().map(|direct| direct.queue).collect();
-        assert_eq!((stamp.rules, queues), (rules, direct));
+        assert_eq!((stamp.rules.to_vec(), queues), (rules, direct));
     }
     // Changing the rule's role or replacing the target invalidates the decision.
     let mut other = TargetAuthzFixture::new();

@@ -101,7 +101,7 @@ fn a_target_in_aws_is_not_enqueued_directly_and_notices_changes_of_its_connectio
     let mut view = View::of(ControlIndex(1), state);
     let (rule, lane) = (view.rule(Uid(6)).unwrap().clone(), view.lane(Uid(7)).unwrap().clone());
     let stamp = bascule_view::rule_stamp::of_rule(&view, &rule, |_, _| true).unwrap();
-    assert_eq!((stamp.rules, stamp.direct.len()), (vec![6], 0));
+    assert_eq!((stamp.rules.to_vec(), stamp.direct.len()), (vec![6], 0));
     let inputs = AuthzInputs::of(&view, &rule, &lane);
     assert!(inputs.is_current(&view, &rule, &lane));
     view.apply_effect(state::Effect::Upsert(Box::new(Row::Connection(row))));

@@ -256,7 +256,7 @@ impl World {
         let order = self.key.map(|key| {
             Box::new(OrderStamp { key: key.to_be_bytes().to_vec().into(), targets, ..OrderStamp::default() })
         });
-        let stamp = Stamp { control_index: 1, rules: rules.clone(), order, ..Stamp::default() };
+        let stamp = Stamp { control_index: 1, rules: rules.as_slice().into(), order, ..Stamp::default() };
         let event =
             Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: self.frame.clone() };
         let replies = self.apply(vec![Command {

@@ -53,7 +53,7 @@ impl Case {
         let (rule_name, target_id, target_arn) = ("paid".to_owned(), "billing".to_owned(), QUEUE.to_owned());
         let record = EventRecord {
             control_index: 5,
-            stamp: Some(Stamp { rules: vec![RULE.0], ..Stamp::default() }),
+            stamp: Some(Stamp { rules: [RULE.0].into(), ..Stamp::default() }),
             targets: vec![TargetName { uid: TARGET.0, rule_uid: RULE.0, rule_name, target_id, target_arn }],
             ..EventRecord::default()
         };

@@ -61,7 +61,7 @@ fn id_of(number: u64) -> [u8; 16] {
 
 fn stored(sequence: u64, at_ms: u64, frame_bytes: usize) -> Fact {
     let (id, frame) = (Bytes::copy_from_slice(&id_of(sequence)), Bytes::from(vec![5; frame_bytes]));
-    let stamp = Some(Stamp { rules: vec![8], ..Stamp::default() });
+    let stamp = Some(Stamp { rules: [8].into(), ..Stamp::default() });
     let event = Event { event_id: id.clone(), arrival_id: id, bus: BUS, stamp, frame };
     let origin = Origin::of(OriginKind::Put, CALLER.to_owned());
     Fact::Stored { at_ms, origin, events: vec![StoredFact { sequence, event, skip: Vec::new() }] }

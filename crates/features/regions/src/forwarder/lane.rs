@@ -244,7 +244,7 @@ mod tests {
     fn the_floor_never_passes_a_pending_delivery() {
         let append = |id: u8| {
             let (id, stamp) =
-                (Bytes::from(vec![id; 16]), Stamp { control_index: 1, rules: vec![10], ..Stamp::default() });
+                (Bytes::from(vec![id; 16]), Stamp { control_index: 1, rules: [10].into(), ..Stamp::default() });
             let event = Event { event_id: id.clone(), arrival_id: id, bus: 5, stamp: Some(stamp), frame: Bytes::new() };
             Kind::Append(Append { events: vec![event], token: None, origin: None, guards: None, defers_index: false })
         };

@@ -109,7 +109,7 @@ impl World {
     fn take(&mut self) -> Vec<(Step, Option<Proposal>)> {
         let with_proposal = |step: Step| {
             let proposal = step.token.map(|token| {
-                let stamp = shard::Stamp { control_index: self.view.index.0, rules: vec![1], ..Default::default() };
+                let stamp = shard::Stamp { control_index: self.view.index.0, rules: [1].into(), ..Default::default() };
                 let (id, frame) = (Bytes::copy_from_slice(&token.name), Bytes::from_static(b"sealed"));
                 let event = shard::Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp: Some(stamp), frame };
                 let token = Some(token.replacing(step.obsolete));

@@ -97,7 +97,7 @@ impl World {
             event_id: name.clone(),
             arrival_id: name.clone(),
             bus: due.bus.uid.0,
-            stamp: Some(shard::Stamp { rules: vec![uid], ..shard::Stamp::default() }),
+            stamp: Some(shard::Stamp { rules: [uid].into(), ..shard::Stamp::default() }),
             frame: Bytes::from_static(b"sealed"),
         };
         let token = shard::Token {

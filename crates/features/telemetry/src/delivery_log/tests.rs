@@ -172,8 +172,8 @@ fn attempt(number: u32, result: AttemptResult, code: &str) -> Attempt {
 }
 
 fn stamp() -> Stamp {
-    let direct = vec![DirectTarget { target: WEBHOOK, queue: 9, rule: RULE }];
-    Stamp { control_index: 1, rules: vec![RULE], direct, ..Stamp::default() }
+    let direct = [DirectTarget { target: WEBHOOK, queue: 9, rule: RULE }].into();
+    Stamp { control_index: 1, rules: [RULE].into(), direct, ..Stamp::default() }
 }
 
 #[test]

@@ -97,7 +97,7 @@ impl Node {
         self.arrive(
             bus,
             OriginKind::Put,
-            ArrivalResult::Stored(&Stamp { rules: vec![RULE + rule], ..Stamp::default() }),
+            ArrivalResult::Stored(&Stamp { rules: [RULE + rule].into(), ..Stamp::default() }),
         );
     }
 
@@ -172,9 +172,9 @@ fn steps_are_counted_as_eventbridge_defines_its_metrics() {
     node.arrive(
         BUS,
         OriginKind::Put,
-        ArrivalResult::Stored(&Stamp { rules: vec![RULE + 1], direct, ..Stamp::default() }),
+        ArrivalResult::Stored(&Stamp { rules: [RULE + 1].into(), direct, ..Stamp::default() }),
     );
-    node.arrive(BUS, OriginKind::Schedule, ArrivalResult::Stored(&Stamp { rules: vec![RULE], ..Stamp::default() }));
+    node.arrive(BUS, OriginKind::Schedule, ArrivalResult::Stored(&Stamp { rules: [RULE].into(), ..Stamp::default() }));
     // Only an archive wants this one.
     node.arrive(BUS, OriginKind::Bus, ArrivalResult::Stored(&Stamp::default()));
     node.arrive(BUS, OriginKind::Put, ArrivalResult::Unmatched);

@@ -1,4 +1,10 @@
 //! Wire format of the match stamp, which says who gets an event.
+//!
+//! In: only prost.
+//! Out: the stamp and its parts.
+//! Never: changes the bytes of a stamp, to which its event's frame is bound.
+
+mod wire;
 
 use prost::Message;
 use smallvec::SmallVec;
@@ -9,28 +15,21 @@ use super::{ArchiveStamp, OrderStamp};
 use crate::codec;
 
 /// The match stamp: the rules and queues that an event matched when it was accepted.
-#[derive(Clone, PartialEq, Eq, Message)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stamp {
     /// Control index of the view used for matching.
-    #[prost(uint64, tag = "1")]
     pub control_index: u64,
     /// Uids of matched rules, ascending.
-    #[prost(uint64, repeated, tag = "2")]
-    pub rules: Vec<u64>,
+    pub rules: SmallVec<u64, 2>,
     /// Queue targets without a transformation, sorted by uid. Their messages are created together with the event.
-    #[prost(message, repeated, tag = "3")]
-    pub direct: Vec<DirectTarget>,
+    pub direct: SmallVec<DirectTarget, 1>,
     /// The number of bus-to-bus hops so far.
-    #[prost(uint32, tag = "4")]
     pub hops: u32,
     /// The archives that keep the event. Since feature level 1.
-    #[prost(message, optional, tag = "20")]
     pub archives: Option<ArchiveStamp>,
     /// What a validator found invalid in the event. Since feature level 2.
-    #[prost(message, optional, boxed, tag = "50")]
     pub violation: Option<Box<ViolationStamp>>,
     /// Set if the event has an ordering key. Since feature level 3.
-    #[prost(message, optional, boxed, tag = "51")]
     pub order: Option<Box<OrderStamp>>,
 }
 

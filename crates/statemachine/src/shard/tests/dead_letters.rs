@@ -33,7 +33,7 @@ fn event() -> Event {
         event_id: ID,
         arrival_id: ID,
         bus: BUS,
-        stamp: Some(Stamp { rules: vec![3], ..Stamp::default() }),
+        stamp: Some(Stamp { rules: [3].into(), ..Stamp::default() }),
         frame: ID,
     }
 }

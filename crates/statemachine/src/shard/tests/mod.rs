@@ -45,7 +45,7 @@ fn event(bus: u64, control_index: u64, rules: &[u64], direct: &[(u64, u64)]) -> 
         event_id: Bytes::from_static(&[7; 16]),
         arrival_id: Bytes::from_static(&[8; 16]),
         bus,
-        stamp: Some(Stamp { control_index, rules: rules.to_vec(), direct, ..Stamp::default() }),
+        stamp: Some(Stamp { control_index, rules: rules.into(), direct, ..Stamp::default() }),
         frame: Bytes::from_static(b"sealed"),
     }
 }

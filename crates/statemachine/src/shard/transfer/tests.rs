@@ -23,7 +23,7 @@ type Sent = (u64, u8);
 fn transfer(lane: u8, floor: u64, rewind: bool, sent: &[Sent]) -> AppendTransfer {
     let event = |(_, id): &Sent| {
         let id = Bytes::copy_from_slice(&[*id; 16]);
-        let stamp = Some(Stamp { rules: vec![10], ..Stamp::default() });
+        let stamp = Some(Stamp { rules: [10].into(), ..Stamp::default() });
         Event { event_id: id.clone(), arrival_id: id, bus: 1, stamp, frame: Bytes::from_static(b"sealed") }
     };
     let (events, sequences) = (sent.iter().map(event).collect(), sent.iter().map(|sent| sent.0).collect());

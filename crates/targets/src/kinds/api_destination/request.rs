@@ -5,10 +5,13 @@
 //! Standard Webhooks id and timestamp headers (<https://www.standardwebhooks.com/>), and one signature for each of the
 //! connection's signing secrets.
 
+use std::sync::OnceLock;
+
 use bascule_model::order::KeyPosition;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use http::Uri;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use http_body_util::Full;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -39,8 +42,24 @@ impl From<InvalidHttpRequest> for AttemptOutcome {
     }
 }
 
+const WEBHOOK_ID: HeaderName = HeaderName::from_static("webhook-id");
+const WEBHOOK_TIMESTAMP: HeaderName = HeaderName::from_static("webhook-timestamp");
+/// Room for the usual headers, with the two that the HTTP client adds.
+const USUAL_HEADERS: usize = 8;
+
+/// What the first request to a destination builds for the later ones.
+#[derive(Default)]
+pub(super) struct Reused {
+    /// For targets without path and query parameters.
+    url: OnceLock<Uri>,
+    /// The header of an API key or a password.
+    credentials: OnceLock<(HeaderName, HeaderValue)>,
+}
+
 /// The inputs for building a request.
 pub(super) struct RequestParts<'a> {
+    /// It belongs to this version of the destination and its connection.
+    pub(super) reused: &'a Reused,
     pub(super) destination: &'a Destination,
     pub(super) connection: &'a Connection,
     pub(super) parameters: &'a HttpParameters,
@@ -61,7 +80,7 @@ impl RequestParts<'_> {
     /// Fails if the parameters do not form a valid HTTP request.
     pub(super) fn request(&self) -> Result<http::Request<Full<Bytes>>, InvalidHttpRequest> {
         let mut body = self.payload()?;
-        let mut headers = HeaderMap::new();
+        let mut headers = HeaderMap::with_capacity(USUAL_HEADERS);
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json; charset=utf-8"));
         for (name, value) in &self.parameters.headers {
             set(&mut headers, name, value)?;
@@ -80,13 +99,18 @@ impl RequestParts<'_> {
         headers.insert(USER_AGENT, HeaderValue::from_static(concat!("bascule/", env!("CARGO_PKG_VERSION"))));
         self.authenticate(&mut headers)?;
         self.sign(&mut headers, &body)?;
-        let mut request = http::Request::builder().method(self.destination.method.word()).uri(self.uri()?);
-        if let Some(all) = request.headers_mut() {
-            *all = headers;
+        let request = http::Request::builder().method(self.destination.method.word()).uri(self.url()?);
+        let mut request = request.body(Full::new(body)).map_err(|_| invalid_url())?;
+        *request.headers_mut() = headers;
+        Ok(request)
+    }
+
+    fn url(&self) -> Result<Uri, InvalidHttpRequest> {
+        let build = || Uri::try_from(self.url_text()?).map_err(|_| invalid_url());
+        if self.parameters.path_values.is_empty() && self.parameters.query.is_empty() {
+            return reuse(&self.reused.url, build);
         }
-        request
-            .body(Full::new(body))
-            .map_err(|_| InvalidHttpRequest("the endpoint and its parameters do not form a valid URL".to_owned()))
+        build()
     }
 
     /// Adds the trace context as headers, and as attributes of a CloudEvent. Parameters with these names win, unless
@@ -141,7 +165,7 @@ impl RequestParts<'_> {
         Ok(Bytes::from(text))
     }
 
-    fn uri(&self) -> Result<String, InvalidHttpRequest> {
+    fn url_text(&self) -> Result<String, InvalidHttpRequest> {
         let (path, query) = match self.destination.endpoint.split_once('?') {
             Some((path, query)) => (path, Some(query)),
             None => (self.destination.endpoint.as_str(), None),
@@ -177,38 +201,52 @@ impl RequestParts<'_> {
     }
 
     fn authenticate(&self, headers: &mut HeaderMap) -> Result<(), InvalidHttpRequest> {
-        match (&self.connection.auth, self.token) {
-            (Auth::ApiKey { header, value }, _) => set(headers, header, value.reveal()),
-            (Auth::Basic { user, password }, _) => {
+        let credentials = &self.reused.credentials;
+        let (name, value) = match (&self.connection.auth, self.token) {
+            (Auth::ApiKey { header, value }, _) => reuse(credentials, || user_header(header, value.reveal()))?,
+            (Auth::Basic { user, password }, _) => reuse(credentials, || {
                 let text = format!("Basic {}", STANDARD.encode(format!("{user}:{}", password.reveal())));
-                set(headers, AUTHORIZATION.as_str(), &text)
-            }
+                named_header(AUTHORIZATION.as_str(), &text)
+            })?,
             (Auth::Oauth { .. } | Auth::RoleToken { .. } | Auth::Token { .. }, token) => {
                 let token = token.ok_or_else(|| InvalidHttpRequest("no bearer token is available".to_owned()))?;
-                set(headers, AUTHORIZATION.as_str(), &format!("Bearer {token}"))
+                named_header(AUTHORIZATION.as_str(), &format!("Bearer {token}"))?
             }
-            (Auth::Signing { .. } | Auth::None, _) => Ok(()),
+            (Auth::Signing { .. } | Auth::None, _) => return Ok(()),
             (Auth::Aws(_) | Auth::Nkey { .. }, _) => {
-                Err(InvalidHttpRequest("an API destination cannot use this type of connection".to_owned()))
+                return Err(InvalidHttpRequest("an API destination cannot use this type of connection".to_owned()));
             }
-        }
+        };
+        headers.insert(name, value);
+        Ok(())
     }
 
     fn sign(&self, headers: &mut HeaderMap, body: &[u8]) -> Result<(), InvalidHttpRequest> {
         let (id, seconds) = (self.delivery.to_string(), self.now.0 / 1_000);
-        let Auth::Signing { secrets } = &self.connection.auth else {
-            return put(headers, "webhook-id", &id)
-                .and_then(|()| put(headers, "webhook-timestamp", &seconds.to_string()));
-        };
+        headers.insert(WEBHOOK_ID, header_value("webhook-id", &id)?);
+        headers.insert(WEBHOOK_TIMESTAMP, HeaderValue::from(seconds));
+        let Auth::Signing { secrets } = &self.connection.auth else { return Ok(()) };
         let signatures = secrets.iter().map(|secret| {
             let key = signing_key(secret)?;
             Ok(format!("v1,{}", STANDARD.encode(webhook::sign(&key, &id, seconds, body))))
         });
         let signatures: Vec<String> = signatures.collect::<Result<_, InvalidHttpRequest>>()?;
-        put(headers, "webhook-id", &id)?;
-        put(headers, "webhook-timestamp", &seconds.to_string())?;
         put(headers, "webhook-signature", &signatures.join(" "))
     }
+}
+
+fn reuse<T: Clone>(
+    known: &OnceLock<T>,
+    build: impl FnOnce() -> Result<T, InvalidHttpRequest>,
+) -> Result<T, InvalidHttpRequest> {
+    match known.get() {
+        Some(known) => Ok(known.clone()),
+        None => build().map(|built| known.get_or_init(|| built).clone()),
+    }
+}
+
+fn invalid_url() -> InvalidHttpRequest {
+    InvalidHttpRequest("the endpoint and its parameters do not form a valid URL".to_owned())
 }
 
 fn signing_key(secret: &Secret) -> Result<Vec<u8>, InvalidHttpRequest> {
@@ -220,21 +258,36 @@ fn signing_key(secret: &Secret) -> Result<Vec<u8>, InvalidHttpRequest> {
 
 /// Sets a user-supplied header, rejecting reserved names.
 pub(super) fn set(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), InvalidHttpRequest> {
-    if bascule_model::header::is_reserved(name) {
-        return Err(InvalidHttpRequest(format!("header `{name}` cannot be set")));
-    }
-    put(headers, name, value)
+    let (name, value) = user_header(name, value)?;
+    headers.insert(name, value);
+    Ok(())
 }
 
 fn put(headers: &mut HeaderMap, name: &str, value: &str) -> Result<(), InvalidHttpRequest> {
-    let header = HeaderName::from_bytes(name.as_bytes())
+    let (name, value) = named_header(name, value)?;
+    headers.insert(name, value);
+    Ok(())
+}
+
+fn user_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), InvalidHttpRequest> {
+    if bascule_model::header::is_reserved(name) {
+        return Err(InvalidHttpRequest(format!("header `{name}` cannot be set")));
+    }
+    named_header(name, value)
+}
+
+fn named_header(name: &str, value: &str) -> Result<(HeaderName, HeaderValue), InvalidHttpRequest> {
+    let parsed = HeaderName::from_bytes(name.as_bytes())
         .map_err(|_| InvalidHttpRequest(format!("`{name}` is not a valid header name")))?;
+    Ok((parsed, header_value(name, value)?))
+}
+
+fn header_value(name: &str, value: &str) -> Result<HeaderValue, InvalidHttpRequest> {
     // Unlike `from_str`, this accepts letters beyond ASCII.
     let mut made = HeaderValue::from_bytes(value.as_bytes())
         .map_err(|_| InvalidHttpRequest(format!("the value of header `{name}` is not valid")))?;
     made.set_sensitive(true);
-    headers.insert(header, made);
-    Ok(())
+    Ok(made)
 }
 
 /// Percent-encoded for a path or query.

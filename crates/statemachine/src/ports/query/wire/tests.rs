@@ -56,7 +56,7 @@ fn letter(sequence: u64, target: u64) -> StoredDeadLetter {
 
 fn event_row() -> EventRow {
     let id = Bytes::copy_from_slice(&ID.0);
-    let stamp = Some(Stamp { control_index: MOST, rules: vec![1, MOST], ..Stamp::default() });
+    let stamp = Some(Stamp { control_index: MOST, rules: [1, MOST].into(), ..Stamp::default() });
     let event = Event { event_id: id.clone(), arrival_id: id, bus: 2, stamp, frame: Bytes::from_static(&[1; 99]) };
     EventRow { event: Some(event), accepted_ms: MOST, owners: u32::MAX, ..EventRow::default() }
 }

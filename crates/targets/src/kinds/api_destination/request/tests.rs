@@ -35,6 +35,7 @@ async fn told(
     show: &[&str],
 ) -> String {
     let parts = RequestParts {
+        reused: &Reused::default(),
         destination,
         connection,
         parameters,
@@ -128,6 +129,7 @@ async fn body_parameters_are_added_only_to_objects() {
     ] {
         let body = Bytes::from_static(body.as_bytes());
         let parts = RequestParts {
+            reused: &Reused::default(),
             destination: &destination,
             connection: &added,
             parameters: &HttpParameters::default(),
@@ -209,6 +211,7 @@ fn the_trace_context_is_sent_unless_a_parameter_sets_another() {
         (("ce-traceparent", "own"), cloud_event.as_ref(), "PARENT|a=1|own|"),
     ] {
         let parts = RequestParts {
+            reused: &Reused::default(),
             destination: &destination("https://example.com/", Method::Post),
             connection: &connection(Auth::None, &[]),
             parameters: &HttpParameters { headers: vec![(name.to_owned(), value.to_owned())], ..Default::default() },
@@ -224,5 +227,32 @@ fn the_trace_context_is_sent_unless_a_parameter_sets_another() {
         let values = |name| request.headers().get_all(name).iter().map(|it| it.to_str().unwrap()).collect::<String>();
         let sent = ["traceparent", "tracestate", "ce-traceparent", "ce-tracestate"].map(values).join("|");
         assert_eq!(sent.replace(PARENT, "PARENT"), expected, "{name}: {value}");
+    }
+}
+
+#[test]
+fn a_request_reuses_nothing_that_belongs_to_another_target_or_event() {
+    let auth = Auth::Basic { user: "app".to_owned(), password: secret("secret") };
+    let (destination, connection) = (destination("https://example.com/hook", Method::Post), connection(auth, &[]));
+    let reused = Reused::default();
+    for (id, query, expected) in [(1, "a", "/hook?q=a"), (2, "", "/hook"), (3, "b", "/hook?q=b"), (4, "", "/hook")] {
+        let query = Vec::from_iter((!query.is_empty()).then(|| ("q".to_owned(), query.to_owned())));
+        let parts = RequestParts {
+            reused: &reused,
+            destination: &destination,
+            connection: &connection,
+            parameters: &HttpParameters { query, ..HttpParameters::default() },
+            delivery: DeliveryId([id; 16]),
+            body: &Bytes::new(),
+            cloud_event: None,
+            trace: None,
+            now: Millis(0),
+            token: None,
+            order: None,
+        };
+        let request = parts.request().unwrap();
+        assert_eq!(request.uri().path_and_query().unwrap(), expected);
+        assert_eq!(request.headers()["authorization"], "Basic YXBwOnNlY3JldA==");
+        assert_eq!(request.headers()["webhook-id"], DeliveryId([id; 16]).to_string());
     }
 }
